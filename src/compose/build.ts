@@ -1,4 +1,4 @@
-// The key `build`: the name of the image, and the arguments of `docker build` for it.
+// Converts the key `build` to the name of the image, and to the arguments of `docker build`.
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { bytesOf, type Rule, type Scope } from './scope.ts';
 
@@ -11,7 +11,7 @@ export interface ImageBuild {
   dockerfile?: string;
 }
 
-/** An image without a name gets one that no registry has. */
+/** Returns the image name of a service that is built. A service without `image` gets a name that no registry has. */
 function imageOf(service: string, { project }: Scope): string {
   const keys = fieldsOf(fieldsOf(fieldsOf(project.model).get('services')).get(service));
   return textOf(keys.get('image')) || `localhost/${project.name}-${service.toLowerCase()}:latest`;
@@ -44,7 +44,7 @@ const when =
   (part) =>
     isOn(part) ? [flag] : [];
 
-/** For each field whose value is not undefined. */
+/** Returns a rule that renders `FLAG=NAME=VALUE` for each field whose value is not undefined. */
 const named =
   (flag: string, valueOf: (part: Part, scope: Scope, name: string) => string | undefined): Flags =>
   (part, scope) =>
@@ -104,7 +104,7 @@ function buildOf(part: Part, scope: Scope): ImageBuild {
   return { image, args, ...(dockerfile && { dockerfile }) };
 }
 
-/** The builds of these services. Each comes after those of the services that it depends on, or has as a context. */
+/** Returns the builds of these services, each after those of the services that it depends on or uses as a context. */
 export function buildsOf(scopes: readonly Scope[]): ImageBuild[] {
   const seen = new Set<Scope>();
   const visit = (scope: Scope): ImageBuild[] => {

@@ -44,7 +44,7 @@ export interface ComposeMachine {
   read: (path: string) => FoundFile | undefined;
 }
 
-/** The absolute form of a path, without `.` and `..`. */
+/** Returns the absolute form of a path, without `.` and `..`. */
 function resolvePath(directory: string, path: string, home: () => string): string {
   const whole = /^~(\/|$)/.test(path) ? home() + path.slice(1) : path.startsWith('/') ? path : `${directory}/${path}`;
   const parts: string[] = [];
@@ -90,17 +90,17 @@ export function packBundle(
   return { bundle, images: imagesOf(conversion), builds: conversion.builds };
 }
 
-/** The images of all services, each once. */
+/** Returns the images of all services, each once. */
 export function imagesOf({ services }: Conversion): string[] {
   return [...new Set(services.flatMap(({ run }) => run?.image ?? []))];
 }
 
-/** Whether a key is refused, so that there are no records. */
+/** Checks whether the conversion refused a key, in which case it has no records. */
 export function isRefused({ findings }: Conversion): boolean {
   return findings.some(({ effect }) => effect === 'refused');
 }
 
-/** The input of `convertCompose`, without the volumes of images. */
+/** Turns a bundle into the input of `convertCompose`, without the volumes of images. */
 export function inputOf({ directory, env_files: envFiles, files, home, names, profiles, variables }: ComposeBundle): ComposeInput {
   const homeOf = (): string => {
     if (home !== undefined) return home;
@@ -148,7 +148,7 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   image_volumes: [(value = {}) => isMapOf(isTexts)(value), 'a list of paths by image'],
 };
 
-/** Throws `invalid_argument` if a value does not have the shape of a bundle. */
+/** Checks that a value has the shape of a bundle, and throws `invalid_argument` otherwise. */
 export function checkBundle(bundle: unknown): void {
   for (const [field, [isValid, expected]] of Object.entries(fields))
     if (!isValid(isObject(bundle) ? bundle[field] : undefined))

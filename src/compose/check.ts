@@ -8,7 +8,7 @@ import { fieldsOf, itemsOf, type Part, plainOf } from './file/part.ts';
 import type { Report } from './file/findings.ts';
 import { compose } from './compose-validator.ts';
 
-/** Reports one problem for each key of a service: that of the innermost value. Returns whether there is none. */
+/** Checks a model against the Compose schema and returns whether it is valid. Reports only the innermost problem of each key. */
 export function checkModel(model: Part, report: Report): boolean {
   const value = plainOf(model);
   if (compose(value)) return true;
@@ -41,7 +41,7 @@ interface FieldProblem {
   why: string;
 }
 
-/** Fields of a service's record, and those whose form is wrong. Unknown ones are found with the whole record. */
+/** Parses `x-photoncloud` as fields of a service record, and lists the malformed ones. The check of the whole record finds unknown ones. */
 export function checkFields(part: Part): { piece: Partial<Service>; problems: FieldProblem[] } {
   if (!(part.value instanceof Map)) {
     const problem = { at: part, path: '', why: 'it must have fields of the record, such as routes' };
@@ -57,18 +57,18 @@ export function checkFields(part: Part): { piece: Partial<Service>; problems: Fi
   return { piece, problems };
 }
 
-/** The path of the value, or of the key that should not exist. */
+/** Returns the path of the invalid value, or of the unknown key, as a list of names. */
 function namesIn({ instancePath, params }: ErrorObject): string[] {
   const unknown: unknown = params['additionalProperty'];
   return [...instancePath.split('/').slice(1), ...(typeof unknown === 'string' ? [unknown] : [])];
 }
 
-/** An error of a form that the value does not have, such as text instead of a list, counts less. */
+/** Ranks an error by its depth. An error about a form that the value does not have, such as text instead of a list, ranks lower. */
 function depthOf({ instancePath, keyword }: ErrorObject): number {
   return instancePath.split('/').length * 2 + (['type', 'oneOf', 'anyOf'].includes(keyword) ? 0 : 1);
 }
 
-/** The value at a path, or the innermost one on the way. */
+/** Returns the value at a path, or the innermost one on the way. */
 function partAt(part: Part, names: readonly string[]): Part {
   let at = part;
   for (const name of names) {

@@ -8,8 +8,8 @@ interface Words {
 }
 
 /**
- * A backslash quotes the next character, except within single quotes; \n and \t are a new line and a tab. Like Compose, drops the text from
- * the first operator of a shell on.
+ * Splits a command line into words. A backslash quotes the next character, except within single quotes; \n and \t are a new line and a tab.
+ * Like Compose, drops the text from the first operator of a shell on.
  */
 export function splitWords(text: string): Words {
   const words: string[] = [];
@@ -48,7 +48,7 @@ export const entrypoint: Rule = (part, scope) => {
   return { run: { command: [program, ...words] } };
 };
 
-/** For Docker too, an empty command is like none. */
+/** Converts `command`. As in Docker, an empty command counts as absent. */
 export const command: Rule = (part, scope) => {
   const args = wordsOf(part, 'command', scope);
   return args.length > 0 ? { run: { args } } : {};

@@ -9,7 +9,7 @@ import { bytesOf, numberOf, type Piece, type Rule, type Scope } from './scope.ts
 
 const texts = (part: Part): string[] => itemsOf(part).map(textOf).filter(Boolean);
 
-/** An empty text, as from a variable that is not set, is like an absent key. */
+/** Wraps a rule so that an empty text, as from an unset variable, counts as an absent key. */
 const unlessEmpty =
   (rule: Rule): Rule =>
   (part, scope) =>
@@ -62,7 +62,7 @@ const securityOpt: Rule = (part, { report }) => {
   return join(pieces);
 };
 
-/** `SOURCE[:TARGET][:PERMISSIONS]`, or the same as fields. */
+/** Converts `devices`, each given as `SOURCE[:TARGET][:PERMISSIONS]` or as fields. */
 const devices: Rule = (part) => ({
   run: {
     devices: itemsOf(part).map((item) => {
@@ -77,7 +77,7 @@ const devices: Rule = (part) => ({
   },
 });
 
-/** NVIDIA's runtime gives a container the GPUs that a variable names, unless other keys do. */
+/** Converts `runtime: nvidia` to the GPUs that `NVIDIA_VISIBLE_DEVICES` names, unless other keys request GPUs. */
 function nvidiaGpus(part: Part, { keys, project, report }: Scope): Piece {
   const reserved = fieldsOf(fieldsOf(fieldsOf(keys.get('deploy')).get('resources')).get('reservations'));
   if (keys.has('gpus') || reserved.has('devices')) return {};
@@ -88,7 +88,7 @@ function nvidiaGpus(part: Part, { keys, project, report }: Scope): Piece {
   return { run: { gpus: (given ?? 'all').split(/, */).filter((gpu) => !['', 'none', 'void'].includes(gpu)) } };
 }
 
-/** The default runtime stays: an operator may have chosen one that isolates better. */
+/** Converts `runtime`. The machine's default runtime stays: an operator may have chosen one that isolates better. */
 const runtime: Rule = (part, scope) => {
   const { report } = scope;
   if (textOf(part) === 'nvidia') return nvidiaGpus(part, scope);
@@ -104,7 +104,7 @@ const ipc: Rule = (part, { report }) => {
   return {};
 };
 
-/** Docker asks three servers, and the first is that for the names of services. */
+/** Converts `dns` and keeps two servers: Docker asks three, and the first one resolves the names of services. */
 const dns: Rule = (part, { report }) => {
   const servers = texts(part);
   if (servers.length > 2) report('ignored', part, `dns: ${servers.slice(2).join(', ')}`, 'a container asks only two servers of its own');
@@ -134,7 +134,7 @@ function memoryLimitOf(scope: Scope): number | undefined {
   return limit && bytesOf(limit, 'memory', scope);
 }
 
-/** The same value as the limit of memory turns swap off, as the agent does anyway. */
+/** Reports `memswap_limit` as ignored, unless it equals the memory limit: that turns swap off, as the agent does anyway. */
 const memswapLimit: Rule = (part, scope) => {
   const limit = memoryLimitOf(scope);
   if (limit && (textOf(part) === '-1' || bytesOf(part, 'memswap_limit', scope) !== limit))
@@ -173,7 +173,7 @@ const pullPolicies = new Map<string, PullPolicy>([
   ['build', 'never'],
 ]);
 
-/** The `pull_policy` of a service. A period, such as `daily`, counts as `always`. */
+/** Returns the `pull_policy` of a service. A period, such as `daily`, counts as `always`. */
 export function pullPolicyOf({ keys }: Scope): PullPolicy | undefined {
   const text = textOf(keys.get('pull_policy'));
   const policy = text === '' ? undefined : (pullPolicies.get(text) ?? 'always');
@@ -192,7 +192,7 @@ const pullPolicy: Rule = (part, { keys, report }) => {
   return {};
 };
 
-/** With `docker compose up --detach` on Linux, the key has no effect either. */
+/** Accepts a key that has no effect with `docker compose up --detach` on Linux either. */
 const withoutEffect: Rule = () => ({});
 
 const rules = {

@@ -158,7 +158,7 @@ function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeo
   };
 }
 
-/** The model without services whose profiles are not enabled. */
+/** Returns the model without services whose profiles are not enabled. */
 function withProfiles(model: Part, enabled: ReadonlySet<string>): Part {
   const services = fieldsOf(model).get('services');
   if (!services || !(services.value instanceof Map)) return model;
@@ -169,7 +169,7 @@ function withProfiles(model: Part, enabled: ReadonlySet<string>): Part {
   return withFields(model, [...fieldsOf(model), ['services', withFields(services, active)]]);
 }
 
-/** Options of networks and volumes. */
+/** Reports the options of top-level networks and volumes that are ignored. */
 function reportTopLevel(model: Part, report: Report): void {
   const why: Readonly<Record<string, string>> = {
     networks: 'services call each other through the mesh, and reach other networks like their machine; see policies in docs/mesh.md',
@@ -212,7 +212,7 @@ function draftsOf(project: Project, { imageVolumes = new Map(), taken }: Compose
   return finished.map((draft) => ({ ...draft, record: withJoined(draft.record, records) }));
 }
 
-/** `x-photoncloud.backup` at the top of the file holds for each service. */
+/** Returns the backup settings at the top of the file (`x-photoncloud.backup`), which apply to each service. */
 function backupOfStack(model: Part, report: Report): Service['backup'] {
   const part = fieldsOf(model).get('x-photoncloud');
   if (!part) return undefined;
@@ -223,7 +223,7 @@ function backupOfStack(model: Part, report: Report): Service['backup'] {
   return problems.length > 0 ? undefined : piece.backup;
 }
 
-/** `replicas`, `run.env`. */
+/** Lists the paths of the fields that a piece sets, such as `replicas` and `run.env`. */
 function fieldsIn({ resources = {}, run: { sandbox = {}, ...run } = {}, ...others }: Piece): string[] {
   const below = (path: string, fields: object): string[] => Object.keys(fields).map((field) => `${path}.${field}`);
   return [...Object.keys(others), ...below('resources', resources), ...below('run', run), ...below('run.sandbox', sandbox)];
@@ -258,12 +258,12 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
   return withRestartPolicy({ ...base, ...rest, ...(kept && { update: kept }), ...others });
 }
 
-/** What remains of `update` if the order can't be kept. */
+/** Returns only `follow` and `canary` of `update`, for a service whose update order can't be kept. */
 function withoutPace({ canary, follow }: Service['update'] = {}): Service['update'] {
   return follow || canary ? { ...(follow && { follow }), ...(canary && { canary }) } : undefined;
 }
 
-/** Values that Docker accepts and records do not. */
+/** Validates a converted record, and refuses the values that Docker accepts and records do not. */
 function checkRecord({ origins, record, scope }: Draft): void {
   const result = validateInput('service', record);
   for (const problem of result.ok ? [] : result.problems) {
@@ -280,7 +280,7 @@ function keyText(key: string | undefined, path: string, isWhole: boolean): strin
   return isWhole && key !== 'deploy' ? key : `${key} (${path})`;
 }
 
-/** Services of a common network may call each other. */
+/** Returns the policies that let services of a common network call each other. */
 function policiesOf(drafts: readonly Draft[], services: readonly Service[], environment: MTLSPolicy['environment']): MTLSPolicy[] {
   const networks = drafts.map(({ scope }) => networksOf(scope.keys));
   return services.flatMap((source, at) =>

@@ -38,7 +38,7 @@ export const pids: Rule = (part, scope) => {
   return limit > 0 ? { run: { sandbox: { pids_limit: limit } } } : {};
 };
 
-/** The devices of a reservation, and of `gpus`. */
+/** Converts `gpus`, or the devices of a reservation, to a list of GPUs. */
 export const gpus: Rule = (part, scope) => ({
   run: {
     gpus: itemsOf(part).flatMap((item) => {
@@ -76,12 +76,12 @@ export function join(pieces: readonly Piece[]): Piece {
   return pieces.reduce((all, piece) => joinPieces(all, piece) as Piece, {});
 }
 
-/** The name that nodes report for an architecture that they can have. */
+/** Returns the name that nodes report for an architecture; undefined if no node can have it. */
 function archOf(name = ''): string | undefined {
   return Object.entries(architectures).find((names) => names.includes(name))?.[1];
 }
 
-/** A machine pulls the image for its own architecture, so the service runs on machines of this one. */
+/** Converts `platform` to a constraint on the architecture, because a machine pulls the image for its own. */
 export const platform: Rule = (part, { report }) => {
   const arch = archOf(/^(?:linux\/)?([^/]+)/.exec(textOf(part).toLowerCase())?.[1]);
   if (arch !== undefined) return { placement: { constraints: [`= node.arch == "${arch}"`] } };
@@ -90,7 +90,7 @@ export const platform: Rule = (part, { report }) => {
   return {};
 };
 
-/** Our constraints for one of Swarm; undefined if there are none that mean the same. */
+/** Translates a Swarm constraint into our constraints; undefined if none mean the same. */
 function constraintsFor(text: string): string[] | undefined {
   const [, field = '', operator, value = ''] = /^node\.(\S+?)\s*(==|!=)\s*(.+)$/.exec(text) ?? [];
   if (field.startsWith('labels.')) return [`${field.replace('labels.', '')}${operator}${value}`];
@@ -101,7 +101,7 @@ function constraintsFor(text: string): string[] | undefined {
   return field === 'platform.os' && (known === 'linux') === (operator === '==') ? [] : undefined;
 }
 
-/** Constraints are required, so one that can't be kept is refused. */
+/** Converts `deploy.placement`. Constraints are mandatory, so a constraint that can't be translated is refused. */
 function placementOf(part: Part, scope: Scope): Piece {
   const keys = fieldsOf(part);
   const constraints = itemsOf(keys.get('constraints')).flatMap((item) => {

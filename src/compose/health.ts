@@ -23,7 +23,7 @@ function commandOf(hasKind: boolean, kind: string, rest: readonly string[]): str
   return ['/bin/sh', '-c', ...(hasKind ? rest : [kind])];
 }
 
-/** As for Docker, 0 means the default. */
+/** Converts the timings and retries of a health check. As in Docker, 0 means the default. */
 function timesOf(part: Part, scope: Scope): Health {
   const keys = fieldsOf(part);
   const seconds = (name: string): number => {

@@ -22,7 +22,7 @@ export interface ImageVolumes {
   keptBy?: readonly string[];
 }
 
-/** The run spec of a service with its implied mounts. `declared`: the volumes of images, by image. `askers`: services that wait for the result. */
+/** Returns a run spec with its implied mounts. `declared`: the volumes of each image. `askers`: services that wait for the result. */
 export function withImpliedVolumes(
   { record, scope }: Converted,
   all: readonly Converted[],

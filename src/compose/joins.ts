@@ -1,4 +1,4 @@
-// `network_mode` and `pid`, which may name the machine or another service of the file.
+// Converts `network_mode` and `pid`, which may name the machine or another service of the file.
 import type { Run, Service } from '#model/core/generated.ts';
 import { isNetworkFile, networkFilesOf } from '#model/apps/joins.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -14,7 +14,7 @@ const ofOwnNetwork = ['dns', 'expose', 'extra_hosts', 'hostname', 'links', 'mac_
 
 const servicesOf = ({ model }: Project): Fields => fieldsOf(fieldsOf(model).get('services'));
 
-/** The service that a key names, as `service:NAME` or by its `container_name`. */
+/** Returns the service that a key names, as `service:NAME` or by its `container_name`. */
 function targetOf(keys: Fields, key: Key, project: Project): string | undefined {
   const [, kind, name] = /^(service|container):(.+)$/.exec(textOf(keys.get(key))) ?? [];
   const isIt = ([service, part]: [string, Part]): boolean =>
@@ -22,7 +22,7 @@ function targetOf(keys: Fields, key: Key, project: Project): string | undefined 
   return [...servicesOf(project)].find(isIt)?.[0];
 }
 
-/** The keys of a service, and of those that it joins through this key, directly or through others. */
+/** Returns the keys of a service, and of those that it joins through this key, directly or through others. */
 function wayOf({ keys, project }: Scope, key: Key): Fields[] {
   const way = new Set([keys]);
   for (const one of way) {
@@ -56,7 +56,7 @@ function joining(part: Part, key: Key, scope: Scope): Piece {
   return { ...(key === 'network_mode' && { mesh_mode: 'none' }), run: { join } };
 }
 
-/** Whether the files have more for a joiner to call than its target: another service, a network, or an upstream or a database. */
+/** Checks whether a joiner has more to call than its target: another service, a network, an upstream or a database. */
 function mayCallOthers({ keys, project }: Scope): boolean {
   const unjoined = [...servicesOf(project).values()].filter((one) => !textOf(fieldsOf(one).get('network_mode')).includes(':'));
   return unjoined.length > 1 || fieldsOf(project.model).has('networks') || keys.has('x-photoncloud');
@@ -88,7 +88,7 @@ export const pid: Rule = (part, scope) => {
   return textOf(part) === '' ? {} : joining(part, 'pid', scope);
 };
 
-/** The service, and those that it joins, directly or through others. */
+/** Returns the service, and those that it joins, directly or through others. */
 function withTargets(service: Service, all: readonly Service[], follows: (one: Service) => boolean = () => true): Service[] {
   const found = new Set([service]);
   for (const one of found) {
@@ -98,7 +98,7 @@ function withTargets(service: Service, all: readonly Service[], follows: (one: S
   return [...found];
 }
 
-/** A target must be placed where its joiners can run, and ends before its successor starts, because they can't be in both. */
+/** Adapts a service that others join: it must run where its joiners can, and update stop-first, as they can't be in two instances. */
 function asTarget(service: Service, all: readonly Service[]): Service {
   const joiners = all.filter((one) => one !== service && one.run?.join && withTargets(one, all).includes(service));
   if (joiners.length === 0) return service;
@@ -107,7 +107,7 @@ function asTarget(service: Service, all: readonly Service[]): Service {
   return { ...service, ...placement, update: { order: 'stop-first', ...service.update } };
 }
 
-/** With Docker, a container has the /etc/hosts, /etc/hostname and /etc/resolv.conf that its target mounts. */
+/** Returns a joiner's run spec with its target's mounts of /etc/hosts, /etc/hostname and /etc/resolv.conf, as in Docker. */
 function runOfJoiner(service: Service, all: readonly Service[]): Run {
   const [, ...targets] = withTargets(service, all, ({ run }) => run?.join?.network === true);
   let { run = {} } = service;
@@ -121,7 +121,7 @@ function runOfJoiner(service: Service, all: readonly Service[]): Run {
   return run;
 }
 
-/** The record with what it needs from the services that it joins, or that join it. `all` contains it. */
+/** Adds to a record what it needs from the services that it joins, or that join it. `all` includes the record itself. */
 export function withJoined(service: Service, all: readonly Service[]): Service {
   return { ...asTarget(service, all), ...(service.run?.join && { run: runOfJoiner(service, all) }) };
 }

@@ -1,10 +1,10 @@
-// When the services of compose files start, and when they start again.
+// Converts the keys that say when a service starts and restarts: its dependencies and its restart policy.
 import type { Run, Service } from '#model/core/generated.ts';
 import { fieldsOf, isOn, itemsOf, textOf } from './file/part.ts';
 import { isReachedAs } from './names.ts';
 import type { Piece, Rule } from './scope.ts';
 
-/** `after` waits for readiness, or for the success of a job. */
+/** Converts `depends_on` to `after_started`, or to `after`, which waits for readiness or for the success of a job. */
 export const dependsOn: Rule = (part, { project, report }) => {
   const piece: Piece = {};
   for (const [name, condition] of fieldsOf(part)) {
@@ -55,7 +55,7 @@ export const restart: Rule = (part, { project, report, service }) => {
   return policy ? { run: { restart_policy: policy } } : {};
 };
 
-/** `deploy.restart_policy`, which has precedence over `restart`. */
+/** Converts `deploy.restart_policy`, which has precedence over `restart`. */
 export const restartPolicy: Rule = (part, { project, report, service }) => {
   const keys = fieldsOf(part);
   const name = textOf(keys.get('condition')) || 'any';
@@ -67,7 +67,7 @@ export const restartPolicy: Rule = (part, { project, report, service }) => {
   return policy ? { run: { restart_policy: policy } } : {};
 };
 
-/** Without `restart`, Docker restarts nothing. In a cluster, an app that fails should still return. */
+/** Sets the restart policy to `on-failure` by default: Docker would restart nothing, but a cluster should restart a failed app. */
 export function withRestartPolicy(service: Service): Service {
   const { restart_policy: policy = 'on-failure', ...run } = service.run ?? {};
   return { ...service, run: policy === 'always' ? run : { ...run, restart_policy: policy } };

@@ -20,12 +20,12 @@ interface Mount {
 
 export const volumes: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) => volumeOf(item, scope)));
 
-/** The beginning of the names of a service's volumes that have none in the compose file. */
+/** Returns the prefix of the names that a service's anonymous volumes get. */
 export function volumePrefix({ project, service }: Scope): string {
   return `${project.name}_${service}`.replaceAll(/[^a-zA-Z0-9_-]+/g, '_').slice(0, 110);
 }
 
-/** A volume without a name in the compose file. */
+/** Returns the per-slot volume for an anonymous volume at `target`. */
 export function slotVolume(target: string, scope: Scope): Volume {
   return { source: volumeAt(volumePrefix(scope), target), target, per_slot: true };
 }
@@ -86,7 +86,7 @@ function mountedBy(item: Part, scope: Scope): Run {
   return { volumes: [{ ...namedVolume(source, item, scope), target, ...access }] };
 }
 
-/** The `device` of a top-level volume that is only another name for a directory. */
+/** Returns the `device` of a top-level volume that is only another name for a directory. */
 export function boundDirectoryOf(volume: Part | undefined): Part | undefined {
   const keys = fieldsOf(volume);
   const options = fieldsOf(keys.get('driver_opts'));
@@ -94,7 +94,7 @@ export function boundDirectoryOf(volume: Part | undefined): Part | undefined {
   return isBind && ['', 'local'].includes(textOf(keys.get('driver'))) ? options.get('device') : undefined;
 }
 
-/** The same name as with Docker Compose. */
+/** Converts a mount of a top-level volume. The volume gets the same name as with Docker Compose. */
 function namedVolume(name: string, item: Part, scope: Scope): Omit<Volume, 'target'> {
   const { project, report } = scope;
   const volume = fieldsOf(project.model).get('volumes');
@@ -115,7 +115,7 @@ function namedVolume(name: string, item: Part, scope: Scope): Omit<Volume, 'targ
   };
 }
 
-/** `x-photoncloud` of a top-level volume, or of a mount in the long syntax. */
+/** Returns the pool and size in `x-photoncloud` of a top-level volume, or of a mount in the long syntax. */
 function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'size_bytes'> {
   const given = fieldsOf(part).get('x-photoncloud');
   const keys = fieldsOf(given);
@@ -125,7 +125,10 @@ function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'si
   return { ...(pool && { pool: textOf(pool) }), ...(size && { size_bytes: bytesOf(size, 'x-photoncloud.size_bytes', scope) }) };
 }
 
-/** Unless an app can write to it, a file beside the compose file becomes a secret if it is private, and else, as text, part of the record. */
+/**
+ * Converts a bind mount. Unless an app can write to it, a file beside the compose file becomes a secret if it is private, and else, as
+ * text, part of the record.
+ */
 function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, scope: Scope): Run {
   const { files, places } = scope.project;
   const path = files.resolve(item.source.directory, source);
@@ -167,7 +170,7 @@ function addRelative(path: string, found: FoundFile | undefined, isWritten: bool
   relative.set(path, { path, name, ...(found && { kind: found.kind }), isWritten: isWritten || relative.get(path)?.isWritten === true });
 }
 
-/** A service runs on the machine that has its relative paths. */
+/** Adds the constraints that keep a service on the machine that has its relative paths. */
 export function withConstraints(piece: Piece, { places }: Project): Piece {
   const used = [...(places?.values() ?? [])].filter(({ origin }) => piece.run?.volumes?.some((volume) => volume.origin === origin));
   const added = used.flatMap(({ constraint }) => constraint ?? []);

@@ -26,12 +26,12 @@ function hostOf(name: string): string {
   return name.toLowerCase().replaceAll('_', '-');
 }
 
-/** Whether containers reach the service by a name that they use with Docker. */
+/** Checks whether `name` is one of the names under which containers reach the service. */
 export function isReachedAs({ aliases, record, short }: ServiceName, name: string): boolean {
   return [record, short, ...aliases].includes(hostOf(name));
 }
 
-/** `all`: also the services of other profiles, so that enabling one never changes the names of others. */
+/** Returns the record name and aliases of each service. `all` includes other profiles, so that enabling one renames nothing. */
 export function namesOf(
   services: Fields,
   { all, stack }: { all: Fields; stack: string | undefined },
@@ -68,7 +68,7 @@ export function namesOf(
   return names;
 }
 
-/** `immich-server` of the stack `immich` keeps its name, unless there is also a service `server`. */
+/** Returns the record name `STACK-NAME`. `immich-server` of the stack `immich` keeps its name, unless a service `server` exists. */
 export function recordInStack(stack: string, name: string, all: Fields): string {
   const short = recordName(name);
   const rest = short.startsWith(`${stack}-`) ? short.slice(stack.length + 1) : '';
@@ -82,13 +82,13 @@ function inStack(stack: string, record: string, aliases: readonly string[]): Ser
   return { record, short, aliases: [...new Set(aliases.map(hostOf))].filter((host) => !known.includes(host) && isHost.test(host)) };
 }
 
-/** The networks that the service joins. */
+/** Returns the networks that the service joins. */
 export function networksOf(keys: Fields): string[] {
   const names = [...fieldsOf(keys.get('networks')).keys()];
   return names.length > 0 ? names : ['default'];
 }
 
-/** Other names under which containers reach the service with Docker. */
+/** Returns the other names under which containers reach the service with Docker. */
 export function aliasesOf(service: string, services: Fields): string[] {
   const keys = fieldsOf(services.get(service));
   const inNetworks = [...fieldsOf(keys.get('networks')).values()].flatMap((network) => itemsOf(fieldsOf(network).get('aliases')));
@@ -97,7 +97,7 @@ export function aliasesOf(service: string, services: Fields): string[] {
   return [...['container_name', 'hostname'].map((key) => textOf(keys.get(key))), ...inNetworks.map(textOf), ...linked].filter(Boolean);
 }
 
-/** Fields of a record, whose `after`, `after_started` and `upstreams` name services as the compose file does. */
+/** Replaces the compose file's service names by record names in the fields of a record, such as `after` and `upstreams`. */
 export function withRecordNames(fields: Part, names: ReadonlyMap<string, ServiceName>): Part {
   const renamed = (part: Part): Part => ({ ...part, value: names.get(textOf(part))?.record ?? part.value });
   const inUpstream = (part: Part): Part => changed(part, 'service', renamed);

@@ -1,9 +1,9 @@
-// What the networks of a compose service become: fields of its record.
+// Converts the networks of a compose service to fields of its record.
 import { fieldsOf, isOn, type Part, textOf } from './file/part.ts';
 import { networksOf } from './names.ts';
 import type { Piece, Scope } from './scope.ts';
 
-/** With `network_mode`, a container joins no network. */
+/** Returns the fields of a record that follow from the service's networks. With `network_mode`, a container joins no network. */
 export function networkFieldsOf({ keys, project }: Scope): Piece {
   const declared = fieldsOf(fieldsOf(project.model).get('networks'));
   const joined = networksOf(keys);
@@ -16,7 +16,7 @@ export function networkFieldsOf({ keys, project }: Scope): Piece {
   };
 }
 
-/** Whether all networks of a service are `internal`. */
+/** Checks whether all networks of a service are `internal`. */
 export function isInternal({ keys, project }: Pick<Scope, 'keys' | 'project'>): boolean {
   const declared = fieldsOf(fieldsOf(project.model).get('networks'));
   return !keys.has('network_mode') && networksOf(keys).every((name) => isOn(fieldsOf(declared.get(name)).get('internal')));

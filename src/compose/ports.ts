@@ -9,7 +9,7 @@ import type { Scope } from './scope.ts';
 /** The extra ports that a service can have, and its main one. */
 const mostPorts = 33;
 
-/** The ports of `80` or `80-89`; empty without a number. Of a range that is too long, only so many that this shows. */
+/** Lists the ports of `80` or `80-89`; empty without a number. A range that is too long is cut one port past the limit. */
 function rangeOf(text: string): number[] {
   const [first = Number.NaN, last = first] = text.split('-').map((part) => Number.parseInt(part));
   return Array.from({ length: Math.min(mostPorts + 1, last - first + 1) || 0 }, (_, at) => first + at);
@@ -59,7 +59,7 @@ export function withPorts(record: Service, scope: Scope): Service {
 
 const isHttp = (app: string): boolean => app.startsWith('http') && app !== 'https';
 
-/** The port for routes that name none. Refuses them if it would be a guess: HTTP at the wrong port also breaks its other callers. */
+/** Picks the port for routes that name none. Refuses them instead of guessing: HTTP at the wrong port also breaks its other callers. */
 function portForRoutes(record: Service, ports: readonly number[], appOf: (port: number) => string, scope: Scope): number | undefined {
   const streamed = streamsOf(record).flatMap(({ stream }) => (stream.protocol === 'tcp' ? (stream.port ?? ports[0] ?? []) : []));
   const open = ports.filter((port) => appOf(port) === '' && !streamed.includes(port));
@@ -74,7 +74,7 @@ function refuseRoutes({ at, keys, report }: Scope, why: string): void {
   report('refused', fieldsOf(keys.get('x-photoncloud')).get('routes') ?? at, 'x-photoncloud.routes', why);
 }
 
-/** Outside of a stack, the name of a service leads to its ready instances, but its check must reach the app before that. */
+/** Maps a service's own name to 127.0.0.1 if its health check uses it: outside a stack, the name leads only to ready instances. */
 function ownNameOf({ health, name: record, run }: Service, { project, service }: Scope): Pick<NonNullable<Service['run']>, 'extra_hosts'> {
   const words = health?.command?.join(' ').split(/[^\w.-]+/) ?? [];
   const names = project.stack === undefined ? [service.toLowerCase(), record] : [];

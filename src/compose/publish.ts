@@ -39,7 +39,7 @@ function mappingOf(part: Part): Mapping {
   };
 }
 
-/** `80` or `80-89`; undefined for any other text. */
+/** Parses `80` or `80-89`; undefined for any other text. */
 function rangeOf(text: string): Range | undefined {
   const [, first = 0, last = first] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
   const range = { first: Number(first), last: Number(last) };
@@ -49,7 +49,7 @@ function rangeOf(text: string): Range | undefined {
 const sizeOf = ({ first, last }: Range): number => last - first + 1;
 const portsIn = (range: Range): number[] => Array.from({ length: sizeOf(range) }, (_, at) => range.first + at);
 
-/** The ports of the container that `ports` names; `app` is their `app_protocol`. Without ranges that are too long to publish. */
+/** Lists the container ports in `ports`, each with its `app_protocol` as `app`. Skips ranges that are too long to publish. */
 export function publishedPorts(keys: Fields): { target: number; protocol: string; app: string }[] {
   let room = mostPorts;
   return itemsOf(keys.get('ports')).flatMap((part) => {
@@ -61,7 +61,7 @@ export function publishedPorts(keys: Fields): { target: number; protocol: string
   });
 }
 
-/** `room`: how many more ports the service can publish. */
+/** Converts one entry of `ports` to published ports. `room`: how many more ports the service can publish. */
 function publicationsOf({ address, app, hosts, part, protocol, targets }: Mapping, room: number, { keys, report }: Scope): Publication[] {
   const [inside, outside, ip] = [rangeOf(targets), rangeOf(hosts), normalizedIp(address)];
   const what = `the published port ${hosts || targets}`;
@@ -92,7 +92,7 @@ function publicationsOf({ address, app, hosts, part, protocol, targets }: Mappin
   }));
 }
 
-/** A port that is listed twice counts once. */
+/** Converts `ports`. A port that is listed twice counts once. */
 export const ports: Rule = (part, scope) => {
   if (scope.project.jobs.has(scope.service) || textOf(scope.keys.get('network_mode')) === 'none') return {};
   if (isInternal(scope)) {

@@ -1,4 +1,4 @@
-// What the rules for the keys of a service get and return.
+// Defines the input and the result of the rules that convert the keys of a service, and parses common values for them.
 import { parseBytes } from '#model/core/bytes.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';
@@ -71,14 +71,14 @@ export function joinPieces(a: unknown, b: unknown): unknown {
   return Object.fromEntries(joined);
 }
 
-/** The mounts of several entries of a key. */
+/** Merges the run specs that several entries of a key produce. */
 export function joinRuns(runs: readonly Run[]): Piece {
   return { run: runs.reduce((all, run) => joinPieces(all, run) as Run, {}) };
 }
 
 const secondsByUnit = new Map(Object.entries({ ns: 1e-9, us: 1e-6, µs: 1e-6, ms: 0.001, s: 1, m: 60, h: 3600 }));
 
-/** `1m30s` as seconds. Refuses other texts. */
+/** Parses a duration such as `1m30s` into seconds. Refuses other texts. */
 export function secondsOf(part: Part, key: string, { report }: Scope): number {
   const text = textOf(part);
   const amounts = [...text.matchAll(/(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)/g)];
@@ -89,14 +89,14 @@ export function secondsOf(part: Part, key: string, { report }: Scope): number {
   return amounts.reduce((sum, [, amount, unit = '']) => sum + Number(amount) * (secondsByUnit.get(unit) ?? 0), 0);
 }
 
-/** `64m` as bytes. Refuses other texts. */
+/** Parses a size such as `64m` into bytes. Refuses other texts. */
 export function bytesOf(part: Part, key: string, { report }: Scope): number {
   const bytes = parseBytes(textOf(part));
   if (bytes === undefined) report('refused', part, key, `${JSON.stringify(textOf(part))} is not a size such as 64m`);
   return bytes ?? 0;
 }
 
-/** Refuses texts that are not numbers. */
+/** Parses a number. Refuses other texts. */
 export function numberOf(part: Part, key: string, { report }: Scope): number {
   const number = Number(textOf(part) || Number.NaN);
   if (!Number.isFinite(number)) report('refused', part, key, `${JSON.stringify(textOf(part))} is not a number`);

@@ -1,4 +1,4 @@
-// Configs and secrets of compose files, and what else becomes a secret.
+// Converts the configs and secrets of compose files, and turns private files and passwords into secrets.
 // Guarantees: the content of a secret is only in `project.secrets`, never in a record or a finding.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Run, SecretUse } from '#model/core/generated.ts';
@@ -11,12 +11,12 @@ type Section = 'configs' | 'secrets';
 
 const emptyFile: FoundFile = { kind: 'file', text: '' };
 
-/** Whether other users than its owner and group can't read a file. */
+/** Checks whether only the owner and the group of a file can read it. */
 export function isPrivate({ mode }: FoundFile): boolean {
   return mode !== undefined && !/[4-7]$/.test(mode);
 }
 
-/** The exact bytes; undefined if the file is large or could not be read. */
+/** Returns the exact bytes of a file; undefined if it is too large or could not be read. */
 export function bytesOfFile({ base64, text }: FoundFile): Buffer | undefined {
   return base64 === undefined ? (text === undefined ? undefined : Buffer.from(text)) : Buffer.from(base64, 'base64');
 }
@@ -29,20 +29,20 @@ function add(kind: 'secret' | 'config' | 'file', own: string, value: Buffer, pat
   return name;
 }
 
-/** The owner counts only if others can't read the file: it would change the revision with each person who deploys. */
+/** Returns a file's mode, and its owner only if the file is private: the owner would change the revision with each user who deploys. */
 function permissionsOf(found: FoundFile): Pick<SecretUse, 'mode' | 'uid' | 'gid'> {
   const [uid, gid] = isPrivate(found) ? (found.owner?.split(':').map(Number) ?? []) : [];
   return { ...(found.mode !== undefined && { mode: found.mode }), ...(uid && { uid }), ...(gid && { gid }) };
 }
 
-/** A mounted file as a secret. `relative`: its name from the project's directory, which is the same on each machine. */
+/** Turns a mounted file into a secret. `relative`: its path from the project's directory, which is the same on each machine. */
 export function privateFile(file: FoundFile & { path: string; relative: string }, value: Buffer, scope: Scope): SecretUse {
   const words = file.relative.replace(/.*\//s, '').replaceAll(/[^\w.-]+/g, '_');
   const own = `${words.slice(0, 100)}-${sha256Hex(file.relative).slice(0, 8)}`;
   return { name: add('file', own, value, file.path, scope), ...permissionsOf(file) };
 }
 
-/** `mode`, `uid` and `gid` of the long syntax. */
+/** Returns the `mode`, `uid` and `gid` that the long syntax gives. */
 function givenPermissions(item: Part, section: Section, scope: Scope): Pick<SecretUse, 'mode' | 'uid' | 'gid'> {
   const [mode, uid, gid] = ['mode', 'uid', 'gid'].map((key) => fieldsOf(item).get(key));
   const octal = typeof mode?.value === 'number' ? mode.value.toString(8) : textOf(mode).replace(/^0o?/, '');
@@ -57,7 +57,7 @@ function ignore(item: Part, section: Section, keys: readonly string[], why: stri
   for (const [key, part] of fieldsOf(item)) if (keys.includes(key)) report('ignored', part, `${section}.${key}`, why);
 }
 
-/** Where the content of a config or secret comes from. */
+/** Looks up the top-level definition of a config or secret, and the source of its content. */
 function definitionOf(item: Part, section: Section, { project, report }: Scope) {
   const name = textOf(fieldsOf(item).get('source') ?? item);
   const definition = fieldsOf(fieldsOf(project.model).get(section)).get(name);
@@ -116,7 +116,7 @@ export const configs: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) 
 
 export const secrets: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) => secretOf(item, scope)));
 
-/** The variables in a value whose names suggest a password, each with its place. */
+/** Returns the variables in a value whose names suggest a password, each with its place. */
 function secretVariablesIn(part: Part | undefined): [name: string, at: Part][] {
   if (!part) return [];
   const names = (part.variables ?? []).filter((name) => /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name));
@@ -126,7 +126,7 @@ function secretVariablesIn(part: Part | undefined): [name: string, at: Part][] {
     : own;
 }
 
-/** Notes the passwords in keys that stay readable in the record. */
+/** Warns of passwords in keys that stay readable in the record. */
 export function reportReadable({ keys, report }: Scope): void {
   for (const key of ['entrypoint', 'command', 'healthcheck', 'labels', 'deploy'])
     for (const [name, at] of secretVariablesIn(keys.get(key))) {

@@ -25,7 +25,7 @@ function textsOf(fields: Fields): Record<string, string> {
 
 const image: Rule = (part) => ({ run: { image: textOf(part) } });
 
-/** The variables of env files, or the labels of label files. */
+/** Returns the variables of env files, or the labels of label files. */
 function fileVariables(part: Part, key: string, { project, report }: Scope): [string, string][] {
   return itemsOf(part).flatMap((item) => {
     const keys = fieldsOf(item);
@@ -97,7 +97,7 @@ const extraHosts: Rule = (part, { report }) => {
   return { run: { extra_hosts: Object.fromEntries(hosts) as Record<string, string> } };
 };
 
-/** Fields of the record that no other key can set, such as `routes`. */
+/** Converts `x-photoncloud`: the fields of the record that no other key can set, such as `routes`. */
 const recordFields: Rule = (part, { project, report }) => {
   const fixed = ['name', 'stack', 'aliases', 'kind', 'ports', 'protocol'];
   for (const [name, value] of fieldsOf(part))
@@ -107,7 +107,7 @@ const recordFields: Rule = (part, { project, report }) => {
   return problems.length > 0 || fixed.some((name) => fieldsOf(part).has(name)) ? {} : piece;
 };
 
-/** Read elsewhere: see ports.ts and convert.ts. */
+/** Skips a key that ports.ts or convert.ts reads. */
 const elsewhere: Rule = () => ({});
 
 /** In this order, so that later values replace earlier ones. */
@@ -162,7 +162,7 @@ const rules: ReadonlyMap<string, Rule> = new Map(
 
 export const knownKeys: ReadonlySet<string> = new Set([...rules.keys(), ...unsupported.keys()]);
 
-/** What each key of a service adds to its record. */
+/** Converts each key of a service to the piece that it adds to the record, and reports unsupported keys. */
 export function piecesOf(scope: Scope): { key: string; part: Part; piece: Piece }[] {
   for (const [key, part] of scope.keys) {
     const [effect, why] = unsupported.get(key) ?? [];

@@ -6,7 +6,10 @@ const rawEntry = /^([\w.[\]-]+)(?:=([^\r\n]*))?\r?$/gm;
 /** A dollar sign after a backslash is no variable. */
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$$' };
 
-/** The variables of a file. A value whose variables are invalid is kept as it is, as passwords may have dollar signs. A name without a value has that of the environment. `isRaw`: values are kept as they are. */
+/**
+ * Parses an env file into its variables. A value whose variables are invalid is kept as it is, as passwords may have dollar signs. A name
+ * without a value has that of the environment. `isRaw`: values are kept as they are.
+ */
 export function parseEnvFile(text: string, context: Interpolation, isRaw = false): Map<string, string> {
   const found = new Map<string, string>();
   for (const [, name = '', given] of text.replace(/^\uFEFF/, '').matchAll(isRaw ? rawEntry : entry)) {

@@ -1,4 +1,4 @@
-// What an operator must know about a compose file that was converted.
+// Defines and formats the findings of a conversion: keys that are refused or ignored, and notes for the operator.
 import type { Part } from './part.ts';
 
 /** `refused`: there are no records. `ignored`: the apps run without it. `note`: something that the operator may have to do. */
@@ -28,7 +28,7 @@ export function collectFindings(): { findings: Finding[]; report: Report } {
   return { findings, report };
 }
 
-/** In the order of the lines. */
+/** Sorts findings by file and line. */
 export function sortFindings(findings: readonly Finding[]): Finding[] {
   const files = [...new Set(findings.map(({ file }) => file))];
   return findings.toSorted((a, b) => files.indexOf(a.file) - files.indexOf(b.file) || a.line - b.line);
@@ -49,7 +49,7 @@ export function groupFindings(findings: readonly Finding[]): Finding[] {
   });
 }
 
-/** One line: `compose.yaml:12: web.privileged is refused: …`. */
+/** Formats a finding as one line: `compose.yaml:12: web.privileged is refused: …`. */
 export function describeFinding({ effect, file, line, what, why }: Finding): string {
   return `${file}:${line}: ${what}${effect === 'note' ? '' : ` is ${effect}`}: ${why}`;
 }

@@ -5,7 +5,7 @@ export interface Variables {
   get: (name: string) => string | undefined;
 }
 
-/** The variables of both; those of `first` have precedence. */
+/** Combines two sets of variables; those of `first` have precedence. */
 export function overlay(first: Variables, second: Variables): Variables {
   return { get: (name) => first.get(name) ?? second.get(name) };
 }
@@ -50,12 +50,12 @@ export function interpolate(text: string, context: Interpolation, depth = 0): st
   return result + text.slice(at);
 }
 
-/** The names of the variables in a text, also those in defaults. */
+/** Returns the names of the variables in a text, also those in defaults. */
 export function variablesIn(text: string): string[] {
   return [...text.matchAll(/\$(?:\$|\{?([A-Za-z_]\w*))/g)].flatMap(([, name]) => name ?? []);
 }
 
-/** The position of the brace that closes the variable at `start`: the matching one, or else the last; -1 if there is none. */
+/** Returns the position of the brace that closes the variable at `start`: the matching one, or else the last; -1 if there is none. */
 function closingBrace(text: string, start: number): number {
   let open = 0;
   for (let at = start; at < text.length; at++) {
@@ -66,7 +66,7 @@ function closingBrace(text: string, start: number): number {
   return last > start ? last : -1;
 }
 
-/** The value of what is in braces: `NAME`, or `NAME:-default` and its relatives. */
+/** Expands the text between braces: `NAME`, `NAME:-default` and the like. */
 function expand(inner: string, context: Interpolation, depth: number): string {
   const [, name, operator = '', word = ''] = /^([A-Za-z_]\w*)(?:(:?[-?+])([^]*))?$/.exec(inner) ?? [];
   if (name === undefined || depth > mostNested) {

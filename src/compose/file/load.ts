@@ -38,7 +38,7 @@ export interface Application {
   variables: Variables;
 }
 
-/** The place of a problem with a whole file. */
+/** Returns the first line of a file, as the place of a problem with the whole file. */
 const startOf = (file: string): Pick<Part, 'source' | 'line'> => ({ source: { file, directory: '' }, line: 1 });
 
 /** Files that include others twice, or long chains, must not use up time or memory. */
@@ -67,7 +67,7 @@ export class Loader {
     return overlay(known, found);
   }
 
-  /** The top-level `name` of the last file that has one. */
+  /** Returns the top-level `name` of the last file that has one. */
   projectName({ directory, files, from, variables }: Application): string {
     const quiet = new Loader(this.#files, () => undefined);
     const names = files
@@ -76,7 +76,7 @@ export class Loader {
     return names.findLast(Boolean) ?? '';
   }
 
-  /** `trail`: the files that lead here, each including the next one. */
+  /** Loads the files of an application and merges them into one model. `trail`: the chain of files that include it. */
   load(application: Application, trail: readonly string[] = []): Part {
     const { directory, files, from, variables } = application;
     let model: Part = { value: new Map(), source: { file: files[0] ?? '', directory }, line: 1 };
@@ -95,7 +95,7 @@ export class Loader {
     return model;
   }
 
-  /** `at`: where to report a variable that has no value. */
+  /** Returns a context for expanding variables, which reports its problems at `at`. */
   interpolation(variables: Variables, at: Pick<Part, 'source' | 'line'>): Interpolation {
     return {
       variables,
@@ -117,7 +117,7 @@ export class Loader {
     });
   }
 
-  /** The text of a file. Reports a missing one, unless `at` is undefined. */
+  /** Reads the text of a file. Reports a missing file, unless `at` is undefined. */
   #text(name: string, from: string, at: Pick<Part, 'source' | 'line'> | undefined): string | undefined {
     const found = this.#files.read(this.#files.resolve(from, name));
     if (found?.text === undefined && at)
@@ -142,7 +142,7 @@ export class Loader {
     return without(this.load({ files, from, directory, variables: known }, [...trail, first]), 'name');
   }
 
-  /** A service with the keys of the one that it extends. `services`: those of its file. */
+  /** Merges a service with the service that it extends. `services`: the services of its file. */
   #extend(service: Part, services: ReadonlyMap<string, Part>, variables: Variables, trail: readonly string[] = []): Part {
     const link = fieldsOf(service).get('extends');
     if (!link) return service;

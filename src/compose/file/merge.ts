@@ -5,7 +5,7 @@ import { type Fields, fieldsOf, isList, type Part, plainOf, textOf } from './par
 /** Keys of a service whose value replaces the previous one as a whole. */
 const replaced: ReadonlySet<string> = new Set(['command', 'entrypoint', 'healthcheck.test']);
 
-/** `path`: the names that lead to the value, from the top of the file. */
+/** Merges `over` into `base` by the rules of Compose. `path`: the names that lead to the value, from the top of the file. */
 export function merge(base: Part, over: Part, path: readonly string[] = []): Part {
   const key = path[0] === 'services' ? path.slice(2).join('.') : '';
   if (over.tag === '!override' || replaced.has(key)) return over;
@@ -20,12 +20,12 @@ export function merge(base: Part, over: Part, path: readonly string[] = []): Par
   return { ...over, value: merged };
 }
 
-/** The last of equal entries wins, at the place of the first. */
+/** Removes duplicate entries. The last one wins, at the position of the first. */
 function unique(items: readonly Part[], key: string): Part[] {
   return [...new Map(items.map((item) => [identityOf(item, key), item])).values()];
 }
 
-/** Two mounts with the same target are the same one. */
+/** Returns the text by which duplicate entries are recognized. For a mount, that is its target. */
 function identityOf(item: Part, key: string): string {
   const fields = fieldsOf(item);
   if (key === 'volumes') return textOf(fields.get('target')) || parseMount(textOf(item)).target;

@@ -4,7 +4,7 @@ import { fieldsOf, isList, itemsOf, type Part, textOf, withFields } from './part
 
 type Form = (part: Part) => Part;
 
-/** `[A=b, C]` becomes `{A: b, C: null}`. */
+/** Returns a conversion of `[A=b, C]` to `{A: b, C: null}`. */
 const pairs =
   (separator: RegExp): Form =>
   (part) =>
@@ -19,7 +19,7 @@ const pairs =
         )
       : part;
 
-/** `[a, b]` becomes `{a: {…}, b: {…}}`. */
+/** Returns a conversion of `[a, b]` to `{a: {…}, b: {…}}`. */
 const named =
   (value: (item: Part) => Part['value']): Form =>
   (part) =>
@@ -32,7 +32,7 @@ const named =
 
 const listed: Form = (part) => (part.value instanceof Map ? part : { ...part, value: itemsOf(part) });
 
-/** Of several mounts at one target, the last one counts. */
+/** Keeps only the last of several mounts with the same target. */
 const lastByTarget: Form = (part) => {
   const targetOf = (item: Part): string => textOf(fieldsOf(item).get('target')) || parseMount(textOf(item)).target;
   return isList(part) ? { ...part, value: [...new Map(part.value.map((item) => [normalizePath(targetOf(item)), item])).values()] } : part;
@@ -69,7 +69,7 @@ const forms: ReadonlyMap<string, Form> = new Map(
   }),
 );
 
-/** A key without a value is like an absent one. */
+/** Brings each key of a service into one form, and drops keys without a value. */
 export function normalizeService(service: Part): Part {
   if (!(service.value instanceof Map)) return service;
   return withFields(
@@ -80,7 +80,7 @@ export function normalizeService(service: Part): Part {
   );
 }
 
-/** A mount in its short form: `[SOURCE:]TARGET[:MODE,…]`. */
+/** Parses the short form of a mount: `[SOURCE:]TARGET[:MODE,…]`. */
 export function parseMount(text: string): { source?: string; target: string; modes: string[] } {
   const [first = '', target, modes = ''] = text.split(':');
   return target === undefined ? { target: first, modes: [] } : { source: first, target, modes: modes.split(',').filter(Boolean) };

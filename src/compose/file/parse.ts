@@ -45,7 +45,7 @@ class Reader {
     this.#expand = expand;
   }
 
-  /** Throws RangeError for too many values. */
+  /** Converts a YAML node to a part. Throws RangeError if the file has too many values. */
   read(node: Node | null, line: number, depth = 0): Part {
     const before = this.#size++;
     const known = isAlias(node) ? this.#anchors.get(node.source) : undefined;
@@ -68,7 +68,7 @@ class Reader {
     return isScalar(node) ? this.#scalarOf(node, at) : null;
   }
 
-  /** Compose reads numbers like 0440 as octal, and keeps all digits of large ones. */
+  /** Returns the value of a scalar. Like Compose, reads numbers such as 0440 as octal, and keeps all digits of large ones. */
   #scalarOf({ source = '', value }: Scalar, at: Pick<Part, 'source' | 'line'>): string | number | boolean | null {
     if (typeof value === 'string') return this.#expand(value, at);
     if (typeof value !== 'number') return typeof value === 'boolean' ? value : null;

@@ -29,19 +29,19 @@ export function isList(part: Part | undefined): part is Omit<Part, 'value'> & { 
   return Array.isArray(part?.value);
 }
 
-/** The entries of a list. A single value counts as a list of one. */
+/** Returns the entries of a list. A single value counts as a list of one. */
 export function itemsOf(part: Part | undefined): readonly Part[] {
   if (part === undefined || part.value === null) return [];
   return isList(part) ? part.value : [part];
 }
 
-/** A single value as text; '' for any other. */
+/** Returns a scalar as text; '' for a list, a map or an absent value. */
 export function textOf(part: Part | undefined): string {
   const value = part?.value ?? '';
   return typeof value === 'object' ? '' : String(value);
 }
 
-/** Compose also accepts text, because variables have no other type. */
+/** Checks whether a value is true. Like Compose, accepts text such as `yes`, because variables have no other type. */
 export function isOn(part: Part | undefined): boolean {
   return /^(true|yes|y|on|1)$/i.test(textOf(part));
 }

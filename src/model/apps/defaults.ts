@@ -7,8 +7,8 @@ import { dataVolumes } from '#model/volumes/mounts.ts';
 export type ResolvedHealth = t.Health & Required<Omit<t.Health, 'restart_after_s' | 'command' | 'max_status'>>;
 
 /**
- * Health check of a service; without a `protocol`, it has no port to probe. For a gRPC probe, `path` is the name of the gRPC service; ''
- * checks the whole server.
+ * Returns the health check of a service with its defaults; without a `protocol`, it has no port to probe. For a gRPC probe, `path` is the
+ * name of the gRPC service; '' checks the whole server.
  */
 export function healthOf(service: Pick<t.Service, 'health'> & { protocol: t.Service['protocol'] | undefined }): ResolvedHealth {
   const health = service.health ?? {};
@@ -31,8 +31,8 @@ export function healthOf(service: Pick<t.Service, 'health'> & { protocol: t.Serv
 }
 
 /**
- * The health check of instances of a revision. A command is part of their containers, so they keep it, and those without one get none:
- * only `restart_after_s` follows the service.
+ * Returns the health check for instances of a revision. If the service or the revision checks by command, the revision's check stays,
+ * because a command is part of the container: only `restart_after_s` follows the service.
  */
 export function healthOfRevision(service: t.Health | undefined, revision: t.Health | undefined): t.Health | undefined {
   if (!service?.command && !revision?.command) return service;
@@ -43,8 +43,9 @@ export function healthOfRevision(service: t.Health | undefined, revision: t.Heal
 export type ResolvedUpdate = Required<Omit<NonNullable<t.Service['update']>, 'follow'>>;
 
 /**
- * How a new revision replaces the old one. Default order: stop-first if old and new can't run side by side (fixed host port, writable
- * local volume, joined network) or `max_surge` is 0, else start-first. A writable local volume always forces stop-first, with one instance unavailable.
+ * Returns a service's update settings with defaults. Default order: stop-first if old and new can't run side by side (fixed host port,
+ * writable local volume, joined network) or `max_surge` is 0, else start-first. A writable local volume always forces stop-first, with one
+ * instance unavailable.
  */
 export function updateOf(service: PortsSpec & Pick<t.Service, 'update'>, hasImageVolumes = false): ResolvedUpdate {
   const update = service.update ?? {};
@@ -67,17 +68,17 @@ export function updateOf(service: PortsSpec & Pick<t.Service, 'update'>, hasImag
   };
 }
 
-/** The number of instances of a managed service. */
+/** Returns the number of instances of a managed service. */
 export function replicasOf(service: Pick<t.Service, 'replicas' | 'stopped'>): number {
   return service.stopped ? 0 : (service.replicas ?? 1);
 }
 
-/** Whether the nodes decide the number of instances, and not `replicas`. */
+/** Checks whether a service runs one instance on each node, and not `replicas` of them. False if it is stopped. */
 export function isGlobal({ mode, stopped }: Pick<t.Service, 'mode' | 'stopped'>): boolean {
   return mode === 'global' && !stopped;
 }
 
-/** The services that new instances wait for, until they are ready or until they have started. */
+/** Returns the services that new instances wait for, until they are ready or until they have started. */
 export function dependenciesOf({ after = [], after_started: started = [], run }: Dependent): string[] {
   return [...new Set([...after, ...started, ...(run?.join ? [run.join.service] : [])])];
 }
@@ -85,13 +86,13 @@ export function dependenciesOf({ after = [], after_started: started = [], run }:
 /** The fields that name the services that a service waits for. */
 export type Dependent = Pick<t.Service, 'after' | 'after_started' | 'run' | 'stack'>;
 
-/** The field that makes a service wait for this one. */
+/** Returns the field that makes a service wait for the service `name`. */
 export function dependencyFieldOf({ after, run }: Dependent, name = ''): 'after' | 'after_started' | 'run.join' {
   if (after?.includes(name)) return 'after';
   return run?.join?.service === name ? 'run.join' : 'after_started';
 }
 
-/** The state that the controller requests for an instance. */
+/** Returns the state that the controller requests for an instance. */
 export function desiredOf(instance: Pick<t.ServiceInstance, 'desired'>): NonNullable<t.ServiceInstance['desired']> {
   return instance.desired ?? 'running';
 }

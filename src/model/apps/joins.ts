@@ -1,4 +1,4 @@
-// `run.join`: what a container may combine with the namespaces of another service.
+// Defines which settings a container may have if it joins the namespaces of another service (`run.join`).
 import type { Run } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { secretPathOf } from '#model/secrets/secrets.ts';
@@ -6,12 +6,12 @@ import { secretPathOf } from '#model/secrets/secrets.ts';
 /** Docker mounts these in every container. */
 export const networkFiles = ['/etc/hostname', '/etc/hosts', '/etc/resolv.conf'];
 
-/** Whether Docker mounts this file of a container into each container that joins its network, and writable. */
+/** Checks whether Docker mounts this file of a container into each container that joins its network, and writable. */
 export function isNetworkFile(target: string): boolean {
   return networkFiles.includes(normalizePath(target));
 }
 
-/** The network files over which a container mounts its own. */
+/** Returns the network files, such as /etc/hosts, that a container replaces by its own mounts. */
 export function networkFilesOf({ files = [], secrets = [], volumes = [] }: Run): string[] {
   const targets = [...volumes.map(({ target }) => target), ...files.map(({ path }) => path)];
   targets.push(...secrets.flatMap((use) => secretPathOf(use) ?? []));

@@ -5,7 +5,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { secretsDirectory } from '#model/secrets/secrets.ts';
 import { type Refuse, show } from '#model/core/problem.ts';
 
-/** A module is a job with a digest. It has neither a network nor signals, and its runtime gives it only separate directories. */
+/** Checks the rules for a module: it is a job with a digest, has neither a network nor signals, and gets only separate directories. */
 export function checkModule(run: Run, service: Service, refuse: Refuse): void {
   const { command: [module] = [], digest, driver, secrets = [] } = run;
   if (!abilitiesOf(run).isModule) {

@@ -12,7 +12,7 @@ const rollout = fact({ service: 'text', revision: 'text', previous: 'text?' }, (
 /** Of the event of a crash. `output`: what the app printed last; `retry_at`: the next start is not before. */
 const crash = { failures: 'number?', retry_at: 'text?', output: 'text?' } as const;
 
-/** Why the kernel has killed a process. Under a limit, it may also have been the node that had no memory left. */
+/** Describes why the kernel killed a process for lack of memory. Even with a limit, the node itself may have run out. */
 export function memoryLack(limit: number | undefined): string {
   return limit === undefined ? 'its node ran out of memory' : `out of memory, with a limit of ${bytesText(limit)}`;
 }

@@ -8,8 +8,8 @@ import { extraPortsOf } from '#model/network/ports.ts';
 import { resolveRun } from './run.ts';
 
 /**
- * Revision of a managed service: 16 hex digits over run, ports, protocol, extra ports, resources, restart and a health check by command; undefined if
- * unmanaged. Explicit defaults, unknown fields, the content of env_file, and order (except in `command` and `args`) do not
+ * Computes a service's revision: 16 hex digits over run, ports, protocol, extra ports, resources, restart and a health check by command;
+ * undefined if unmanaged. Explicit defaults, unknown fields, the content of env_file, and order (except in `command` and `args`) do not
  * change it. A field that is added later must be absent here by default, or an upgrade would replace all instances.
  */
 export function revisionOf(
@@ -36,7 +36,7 @@ export const revisionOfStored = oncePer((service: Service) => revisionOf(service
 /** The id of the RunSpec with this `run`, which the caller must not change later. */
 export const specIdOf = oncePer((run: Run) => sha256Hex(canonicalJson(run)).slice(0, 32));
 
-/** One form for all run specs that mean the same: with defaults, and with sorted lists. */
+/** Normalizes a run spec, so that equivalent specs are equal: it fills in defaults and sorts lists. */
 export function canonicalRun(given: Run): Run {
   const run = resolveRun(given);
   return {
@@ -46,7 +46,7 @@ export function canonicalRun(given: Run): Run {
   };
 }
 
-/** What a container contains of its health check; undefined without a command. */
+/** Returns the settings of a health check that are part of the container; undefined without a command. */
 function commandCheck(service: Pick<Service, 'health' | 'protocol'>): object | undefined {
   const { command, interval_s, timeout_s, unhealthy_after, start_period_s } = healthOf(service);
   return command && { command, interval_s, timeout_s, unhealthy_after, start_period_s };

@@ -6,7 +6,7 @@ import { healthOf, updateOf } from './defaults.ts';
 import { calledProtocolOf, claimedPortsOf } from '#model/network/ports.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 
-/** Why two revisions of a service can't run side by side and share its calls. */
+/** Returns why two revisions of a service can't run side by side and share its calls; undefined if they can. */
 function canaryObstacle(service: Service): string | undefined {
   const { mode, run, update } = service;
   const [[volume], [port]] = [dataVolumes(run), claimedPortsOf(service)];
@@ -60,7 +60,7 @@ export function checkUpdate(service: Service, refuse: Refuse): void {
   }
 }
 
-/** Some fields are instructions for the agent, which can follow them only for apps that it runs itself. */
+/** Refuses fields that the agent can follow only for apps that it runs itself, if the service has no `run`. */
 export function checkManagedOnly(service: Service, refuse: Refuse): void {
   const { after, after_started, disconnect, health, pre_stop, run } = service;
   const protocol = calledProtocolOf(service);

@@ -87,7 +87,7 @@ export function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkPublish(run, service, refuse);
 }
 
-/** Variables that the agent sets may be set in a record only to the same value. */
+/** Refuses environment variables that are set twice, or that conflict with a value that the agent sets. */
 function checkEnv(run: Run, service: Service, refuse: Refuse): void {
   const variables = [
     ...Object.entries(run.env ?? {}).map(([name, value]) => ({ path: `$.run.env.${name}`, name, value })),

@@ -5,7 +5,7 @@ import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 
-/** The key of the run spec that a record names; undefined for any other record than a valid assignment with `spec_id`. */
+/** Returns the key of the run spec that a record names; undefined unless it is a valid assignment with `spec_id`. */
 export function specKeyOf(clusterId: string, parsed: ParsedEntry | undefined): string | undefined {
   if (!parsed?.ok || parsed.kind !== 'assignment') return undefined;
   const { node_id: node, service, spec_id: id } = parsed.entry.record;
@@ -14,7 +14,7 @@ export function specKeyOf(clusterId: string, parsed: ParsedEntry | undefined): s
 
 const joined = new WeakMap<Entry<Assignment>, ParsedEntry>();
 
-/** An assignment with its `run`; any other record as it is. `find` returns the record under a key. */
+/** Fills in an assignment's `run` from its run spec; other records stay as they are. `find` returns the record under a key. */
 export function withRunSpec(clusterId: string, parsed: ParsedEntry, find: (key: string) => ParsedEntry | undefined): ParsedEntry {
   const specKey = specKeyOf(clusterId, parsed);
   if (specKey === undefined || !parsed.ok || parsed.kind !== 'assignment') return parsed;
@@ -32,7 +32,7 @@ export function withRunSpec(clusterId: string, parsed: ParsedEntry, find: (key: 
   return result;
 }
 
-/** The same records, with the assignments joined with the run specs among them. */
+/** Fills in the `run` of each assignment in a list from the run specs in the same list. */
 export function withRunSpecs(clusterId: string, all: readonly ParsedEntry[]): ParsedEntry[] {
   const byKey = new Map(all.map((one) => [one.ok ? one.entry.key : one.invalid.key, one]));
   return all.map((one) => withRunSpec(clusterId, one, (key) => byKey.get(key)));

@@ -8,7 +8,7 @@ import { resolveSecrets } from '#model/secrets/secrets.ts';
 export const dockerCapabilities: readonly string[] =
   'AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'.split(' ');
 
-/** All capabilities of a container, sorted. If it does not run as root, only setuid programs and file capabilities give it these. */
+/** Returns a container's capabilities, sorted. Unless it runs as root, only setuid programs and file capabilities give it these. */
 export function capabilitiesOf({ sandbox = {} }: Pick<t.Run, 'sandbox'>): string[] {
   const { cap_add: added = [], cap_drop: dropped = [], strict } = sandbox;
   const kept = strict || dropped.includes('ALL') ? [] : dockerCapabilities.filter((name) => !dropped.includes(name));
@@ -61,7 +61,7 @@ export type ContainerOptions = Pick<
   files?: (NonNullable<t.Run['files']>[number] & { mode: string })[];
 };
 
-/** These fields of a run spec. Empty ones are absent and lists are sorted, because neither may change a revision. */
+/** Returns a run spec's container options. Empty ones are absent and lists are sorted, because neither may change a revision. */
 export function containerOptionsOf(run: t.Run): ContainerOptions {
   const { devices = [], extra_hosts, files = [], gpus = [], group_add = [], init, internal, ipv6, labels, shm_bytes, sysctls } = run;
   const { cloud_metadata, join, network, pid, privileged, tmpfs = [], ulimits = [], working_dir } = run;
@@ -101,7 +101,7 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
   return Object.fromEntries([...plain, ...Object.entries(options)].filter(([, value]) => isSet(value)));
 }
 
-/** The run spec of a service with its defaults, or undefined if the service is unmanaged. */
+/** Returns the run spec of a service with its defaults, or undefined if the service is unmanaged. */
 export function runOf(service: Pick<t.Service, 'run'>): ResolvedRun | undefined {
   return service.run && resolveRun(service.run);
 }

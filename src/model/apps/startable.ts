@@ -16,7 +16,7 @@ export const leastMemory = 6 * 1024 * 1024;
 
 type Refuse = (path: string, found: unknown, message: string) => void;
 
-/** Values that prevent every instance of a service from starting, or from being replaced safely. */
+/** Finds the values that prevent every instance of a service from starting, or from being replaced safely. */
 export function checkStartable(service: Service): Problem[] {
   const problems: Problem[] = [];
   const refuse: Refuse = (path, found, message) => problems.push({ path, found: show(found), rule: 'startable', message });
@@ -58,7 +58,7 @@ function checkTexts(run: Run, health: Service['health'], refuse: Refuse): void {
   }
 }
 
-/** All strings in a value, with their paths. */
+/** Lists all strings in a value, with their paths. */
 function textsOf(path: string, value: unknown): [path: string, text: string][] {
   if (typeof value === 'string') return [[path, value]];
   if (value === null || typeof value !== 'object') return [];
@@ -66,7 +66,7 @@ function textsOf(path: string, value: unknown): [path: string, text: string][] {
   return Object.entries(value).flatMap(([name, part]) => textsOf(childPath(path, isList ? Number(name) : name), part));
 }
 
-/** Values that Docker refuses for any container. */
+/** Refuses the values that Docker accepts for no container. */
 function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse): void {
   if (run.image !== undefined && !imageReference.test(run.image))
     refuse('$.run.image', run.image, `must be an image reference such as registry.example:5000/team/app:1.2; found ${show(run.image)}`);
@@ -113,7 +113,7 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
     );
 }
 
-/** Docker changes nothing in the machine's network, and forwards no port there. */
+/** Refuses settings that can't work with the host network, where Docker changes nothing and forwards no port. */
 function checkHostNetwork({ extra_ports: extra = [], ports, protocol }: Service, run: Run, refuse: Refuse): void {
   if (run.internal)
     refuse('$.run.internal', true, 'is for a bridge, and with network host the app reaches all that the machine does; leave it out');

@@ -13,7 +13,7 @@ export function containerName(cluster: string, instance: string): string {
   return shortened(`pc-${cluster}-${instance}`, longestHostName);
 }
 
-/** The default host name of a container. It survives updates, because apps such as RabbitMQ keep their data under it. */
+/** Returns the default host name of a container. It survives updates, because apps such as RabbitMQ keep their data under it. */
 export function hostnameOf(service: string, slot: number): string {
   return shortened(`${service}-${slot}`, longestHostName);
 }

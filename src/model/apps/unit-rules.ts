@@ -6,7 +6,7 @@ import type { Refuse } from '#model/core/problem.ts';
 
 const ofUnitFile = ['command', 'args', 'env', 'env_file', 'secrets', 'user', 'volumes', 'stop_signal', 'stop_timeout_s'] as const;
 
-/** Does nothing without `run.unit`. */
+/** Checks the rules for a service that runs an existing systemd unit. Does nothing without `run.unit`. */
 export function checkUnit(run: Run, service: Service, refuse: Refuse): void {
   const { unit } = run;
   if (unit === undefined) return;

@@ -22,7 +22,7 @@ export const unfinishedTag = 'unfinished';
 
 const [ofTarget, ofRepository] = ['backup-target:', 'backup-password:'];
 
-/** Its value is `TargetKeys`, as JSON. */
+/** Returns the id of the secret that holds a backup target's `TargetKeys`, as JSON. */
 export function targetSecret(target: string): SecretId {
   return { scope: clusterScope, name: `${ofTarget}${target}` };
 }
@@ -31,17 +31,17 @@ export function isTargetSecret({ name, scope }: SecretId): boolean {
   return scope === clusterScope && name.startsWith(ofTarget);
 }
 
-/** The password of a repository has no record: controllers derive it. */
+/** Returns the id of a repository's password. That secret has no record: controllers derive it. */
 export function passwordSecret(path: string): SecretId {
   return { scope: clusterScope, name: `${ofRepository}${path.replaceAll('/', ':')}` };
 }
 
-/** The inverse of `passwordSecret`; undefined for any other secret. */
+/** Returns the repository path in an id from `passwordSecret`; undefined for any other secret. */
 export function repositoryPathIn({ name, scope }: SecretId): string | undefined {
   return scope === clusterScope && name.startsWith(ofRepository) ? name.slice(ofRepository.length).replaceAll(':', '/') : undefined;
 }
 
-/** As a field of an assignment. Empty without commands, so that other settings change no digest. */
+/** Returns a service's backup commands as a field of an assignment. Empty without commands, so that other settings change no digest. */
 export function backupCommandsOf({ backup = {} }: { backup?: BackupSettings }): { backup?: BackupCommands } {
   const { after, before, dump, load } = backup;
   if (!(after ?? before ?? dump ?? load)) return {};

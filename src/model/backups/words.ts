@@ -1,4 +1,4 @@
-// The words for what a backup contains, which all lists use.
+// Describes the content of a backup, in the same words for all lists.
 import type { BackupContent } from '#model/core/generated.ts';
 
 export const contentWords: Record<BackupContent, string> = {

@@ -3,7 +3,7 @@ import { failure } from '#model/core/failures.ts';
 import { because, listed, reachSigner } from '#model/core/phrases.ts';
 import { type About, fact, row } from '#model/core/reason-row.ts';
 
-/** For a node whose certificate can't request another one. */
+/** Returns the advice to join again, for a node that can't request a new certificate with its current one. */
 function joinAgain({ node }: Pick<About, 'node'>): string {
   return `run photoncloud-ctl node token create --node ${node} --replace, then the printed command on the machine; its instances keep running`;
 }

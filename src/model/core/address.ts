@@ -7,7 +7,7 @@ function isIpv4(text: string): boolean {
   return ipv4.test(text);
 }
 
-/** An IPv4 address as a number; NaN if the text is not one. */
+/** Converts an IPv4 address to a number; NaN for any other text. */
 export function numberOfAddress(text: string): number {
   const parts = ipv4.exec(text);
   return parts ? ((Number(parts[1]) * 256 + Number(parts[2])) * 256 + Number(parts[3])) * 256 + Number(parts[4]) : Number.NaN;
@@ -30,18 +30,18 @@ function isIpv6(text: string): boolean {
   return compressed ? count <= 7 : count === 8;
 }
 
-/** Whether the text is an IPv4 address in dotted decimal or an IPv6 address, without port or zone. */
+/** Checks whether the text is an IPv4 address in dotted decimal or an IPv6 address, without port or zone. */
 export function isIp(text: string): boolean {
   return text.includes(':') ? isIpv6(text) : isIpv4(text);
 }
 
-/** Whether the text is an address as for `isIp`, with or without the length of a prefix. */
+/** Checks whether the text is an address as for `isIp`, with or without the length of a prefix. */
 export function isIpRange(text: string): boolean {
   const [, address = '', bits = '0'] = /^([^/]*)(?:\/(0|[1-9][0-9]{0,2}))?$/.exec(text) ?? [];
   return isIp(address) && Number(bits) <= (address.includes(':') ? 128 : 32);
 }
 
-/** The eight numbers of a valid IPv6 address. */
+/** Returns the eight 16-bit groups of a valid IPv6 address. */
 function groupsOf(ipv6: string): number[] {
   const numbersOf = (part: string): number[] =>
     part.includes('.') ? [Math.floor(numberOfAddress(part) / 65_536), numberOfAddress(part) % 65_536] : [Number.parseInt(part, 16)];
@@ -52,8 +52,8 @@ function groupsOf(ipv6: string): number[] {
 const hexOf = (groups: readonly number[]): string => groups.map((group) => group.toString(16)).join(':');
 
 /**
- * The one spelling of an address, for comparisons: dotted decimal for IPv4, also if it is mapped into IPv6, and RFC 5952 for IPv6.
- * Undefined if `isIp` refuses the text: programs disagree about what `0177.0.0.1`, `127.1` and zones mean.
+ * Returns the canonical spelling of an address, for comparisons: dotted decimal for IPv4, also if it is mapped into IPv6, and RFC 5952 for
+ * IPv6. Undefined if `isIp` refuses the text: programs disagree about what `0177.0.0.1`, `127.1` and zones mean.
  */
 export function normalizedIp(text: string): string | undefined {
   if (!isIpv6(text)) return isIpv4(text) ? text : undefined;
@@ -69,7 +69,7 @@ export function normalizedIp(text: string): string | undefined {
 /** Only `unicast` means the same machine to every caller. A connection to `unspecified` reaches the caller's own loopback. */
 export type AddressKind = 'unicast' | 'loopback' | 'unspecified' | 'link_local' | 'multicast' | 'reserved' | 'invalid';
 
-/** What an address is, in any spelling; `invalid` if `isIp` refuses the text. To allow an address, compare with `unicast`. */
+/** Classifies an address in any spelling; `invalid` if `isIp` refuses the text. To allow an address, compare with `unicast`. */
 export function addressKindOf(text: string): AddressKind {
   const ip = normalizedIp(text);
   if (ip === undefined) return 'invalid';
@@ -93,22 +93,22 @@ function kindOfIpv6(ip: string): AddressKind {
   return first >> 13 === 1 || first >> 9 === 0x7e ? 'unicast' : 'reserved';
 }
 
-/** Whether the address is the unspecified one, in any spelling: 0.0.0.0 or ::. */
+/** Checks whether the address is the unspecified one, in any spelling: 0.0.0.0 or ::. */
 export function isUnspecified(ip: string): boolean {
   return addressKindOf(ip) === 'unspecified';
 }
 
-/** Whether the address is a loopback address, in any spelling: 127.0.0.0/8 or ::1. */
+/** Checks whether the address is a loopback address, in any spelling: 127.0.0.0/8 or ::1. */
 export function isLoopback(ip: string): boolean {
   return addressKindOf(ip) === 'loopback';
 }
 
-/** Whether a host name, as in a URL, is this machine's loopback address. */
+/** Checks whether a host name, as in a URL, is this machine's loopback address. */
 export function isLocalHost(host: string): boolean {
   return host === 'localhost' || isLoopback(host.replace(/^\[|\]$/g, ''));
 }
 
-/** What one sender controls: an IPv4 address, or the /64 network of an IPv6 address, of which a machine can use every address. */
+/** Returns the range that one sender controls: an IPv4 address, or the /64 network of an IPv6 address, all of which a machine can use. */
 export function senderOf(remote: string): string {
   const ip = normalizedIp(remote.replace(/%.*$/, '')) ?? remote;
   return isIpv6(ip) ? `${hexOf(groupsOf(ip).slice(0, 4))}::/64` : ip;
@@ -123,19 +123,19 @@ export interface CalledPort {
   udp?: boolean;
 }
 
-/** Such as `back` or `back:9443`. */
+/** Formats a called port as a name, such as `back` or `back:9443`. */
 export function calledName({ port, service, udp }: CalledPort): string {
   return port === undefined ? service : `${service}:${port}${udp ? '/udp' : ''}`;
 }
 
-/** The opposite of `calledName`. */
+/** Parses a name that `calledName` has formatted. */
 export function parseCalledName(name: string): CalledPort {
   const at = name.indexOf(':');
   if (at < 0) return { service: name };
   return { service: name.slice(0, at), port: Number.parseInt(name.slice(at + 1)), ...(name.endsWith('/udp') && { udp: true }) };
 }
 
-/** Whether clients read the host of a route as an IPv4 address. */
+/** Checks whether clients read the host of a route as an IPv4 address. */
 export function isNumericHost(host: string): boolean {
   return /(^|\.)[0-9]+$/.test(host);
 }

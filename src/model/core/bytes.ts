@@ -1,6 +1,6 @@
 // Sizes and amounts in messages and tables.
 
-/** Such as `1.5 GiB`; empty if the size is unknown. */
+/** Formats a size, such as `1.5 GiB`; empty if the size is unknown. */
 export function bytesText(bytes: number | undefined): string {
   if (bytes === undefined) return '';
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
@@ -10,7 +10,7 @@ export function bytesText(bytes: number | undefined): string {
   return `${Number.isInteger(value) ? value : value.toFixed(1)} ${units[at]}`;
 }
 
-/** Such as `0.5 CPUs`, as `cpus` of a compose file counts them. */
+/** Formats millicores in the unit of a compose file's `cpus`, such as `0.5 CPUs`. */
 export function cpusText(millicores: number): string {
   return `${millicores / 1000} ${millicores === 1000 ? 'CPU' : 'CPUs'}`;
 }

@@ -2,38 +2,38 @@
 import type { ServiceInstance } from './generated.ts';
 import { type Kind, type KindInfo, kinds } from './kinds.ts';
 
-/** Edits a record. */
+/** Returns the command that edits a record. */
 export function editCommand(kind: Kind, ...ids: string[]): string {
   const info: KindInfo = kinds[kind];
   return ['photoncloud-ctl edit', kind, ...(ids.length > 0 ? [ids.join('/')] : []), ...(info.operator ? [] : ['--force'])].join(' ');
 }
 
-/** Lets an instance leave the node that it is bound to; an instance without a slot was registered by hand. */
+/** Returns the command that lets an instance leave the node that it is bound to. An instance without a slot was registered by hand. */
 export function releaseCommand({ instance_id: id, pinned, service, slot }: ServiceInstance): string {
   return pinned || slot === undefined ? deleteCommand(`${service}/${id}`) : releaseVolumeCommand(`${service}/${slot}`);
 }
 
-/** Where an operator reads the output of an instance. One without a slot was started by another program. */
+/** Describes where an operator reads an instance's output. An instance without a slot was started by another program. */
 export function outputPlace({ instance_id: id, node_id: node, slot }: ServiceInstance): string {
   return slot === undefined ? `the app's own log on ${node}` : `its output: photoncloud-ctl logs ${id}`;
 }
 
-/** `instance`: `SERVICE/INSTANCE_ID` */
+/** Returns the command that deletes an instance, given as `SERVICE/INSTANCE_ID`. */
 export function deleteCommand(instance: string): string {
   return `photoncloud-ctl delete instance ${instance}`;
 }
 
-/** Releases the data of slots, each as `SERVICE/SLOT`. */
+/** Returns the command that releases the data of slots, each given as `SERVICE/SLOT`. */
 export function releaseVolumeCommand(...slots: string[]): string {
   return `photoncloud-ctl volume release ${slots.join(' ')}`;
 }
 
-/** `slot`: `SERVICE` or `SERVICE/SLOT` */
+/** Returns the command that restores a backup of `SERVICE` or `SERVICE/SLOT`. */
 export function restoreCommand(slot: string): string {
   return `photoncloud-ctl backup restore ${slot}`;
 }
 
-/** Makes the outdated copy on a node current again. */
+/** Returns the command that makes the outdated copy on a node current again. */
 export function revertCommand(slot: string, node: string): string {
   return `photoncloud-ctl volume move ${slot} --to ${node} --machine-is-off`;
 }

@@ -3,12 +3,12 @@
 import { hash } from 'node:crypto';
 import { isObject } from './json.ts';
 
-/** JSON with sorted keys and without spaces. Undefined fields are dropped, as JSON.stringify does. */
+/** Serializes a value as JSON with sorted keys and without spaces. Undefined fields are dropped, as JSON.stringify does. */
 export function canonicalJson(value: unknown): string {
   return JSON.stringify(withSortedKeys(value));
 }
 
-/** Copies a value. With a replacer, JSON.stringify takes three times as long. */
+/** Copies a value with its keys sorted. With a replacer, JSON.stringify takes three times as long. */
 function withSortedKeys(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withSortedKeys);
   if (!isObject(value)) return value;
@@ -18,7 +18,7 @@ function withSortedKeys(value: unknown): unknown {
   return sorted;
 }
 
-/** SHA-256 of bytes, or of UTF-8 text, in lower-case hex. */
+/** Returns the SHA-256 of bytes, or of UTF-8 text, in lower-case hex. */
 export function sha256Hex(content: string | Uint8Array): string {
   return hash('sha256', content);
 }

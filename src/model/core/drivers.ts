@@ -105,28 +105,28 @@ export const moduleFailure = 125;
 /** All drivers, in the order in which nodes report them. */
 export const driverNames = Object.keys(table) as readonly DriverName[];
 
-/** The driver of a run spec, or the default one. */
+/** Returns the driver of a run spec, or the default one. */
 export function driverOfRun({ driver }: Pick<Run, 'driver'>): DriverName {
   return driver ?? 'docker';
 }
 
-/** The driver that runs the app; undefined if the operator starts it, or if there is no app. */
+/** Returns the driver that runs the app; undefined if the operator starts it, or if there is no app. */
 export function driverOf({ managed, run }: Pick<Assignment, 'managed' | 'run'>): DriverName | undefined {
   return managed && run ? driverOfRun(run) : undefined;
 }
 
-/** What the driver of a run spec can do for it. For `hasOwnNetwork` of an app, pass its whole run spec. */
+/** Returns what the driver of a run spec can do for it. For `hasOwnNetwork` of an app, pass its whole run spec. */
 export function abilitiesOf(run: Pick<Run, 'driver' | 'network'>): DriverAbilities {
   const row = table[driverOfRun(run)];
   return run.network === 'host' ? { ...row, hasOwnNetwork: false } : row;
 }
 
-/** What the driver of an assignment can do; undefined if the agent does not run its app. */
+/** Returns what the driver of an assignment can do; undefined if the agent does not run its app. */
 export function appAbilitiesOf(assignment: Pick<Assignment, 'managed' | 'run'>): DriverAbilities | undefined {
   return assignment.managed && assignment.run ? abilitiesOf(assignment.run) : undefined;
 }
 
-/** The drivers whose row passes a test. */
+/** Returns the drivers whose abilities pass a test. */
 export function driversThat(test: (abilities: DriverAbilities) => boolean): DriverName[] {
   return driverNames.filter((driver) => test(table[driver]));
 }

@@ -17,7 +17,7 @@ export function parseDuration(text: string, where: string): number {
   return Number.isFinite(total) && total <= longestDurationMs ? total : refuse();
 }
 
-/** An age for a table: `12s`, `3m`, `5h`, `2d`; `0s` for a time in the future. */
+/** Formats an age for a table: `12s`, `3m`, `5h`, `2d`; `0s` for a time in the future. */
 export function age(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000));
   if (seconds < 120) return `${seconds}s`;

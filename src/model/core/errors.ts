@@ -115,13 +115,13 @@ export class PhotonError extends Error {
     return exitCodes.failed;
   }
 
-  /** One line for people: where, what failed, what was expected, what to do next. */
+  /** Formats the error as one line for users: where, what failed, what was expected, what to do next. */
   explain(): string {
     // Foreign text may end in a full stop.
     return this.next ? `${this.describe().replace(/\.$/, '')}. ${this.next}` : this.describe();
   }
 
-  /** The same without the next step. */
+  /** Formats the error as one line, without the next step. */
   describe(): string {
     const where = this.where ? `${this.where}: ` : '';
     return where + (this.expected ? `${this.message.replace(/\.$/, '')}; expected ${this.expected}` : this.message);

@@ -1,11 +1,11 @@
 // Tests and compares JSON values.
 
-/** Whether a value is an object with fields: neither null nor a list. */
+/** Checks whether a value is an object with fields: neither null nor a list. */
 export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Whether two values are equal as JSON. An undefined field counts as absent, and the order of keys does not matter. */
+/** Checks whether two values are equal as JSON. An undefined field counts as absent, and the order of keys does not matter. */
 export function sameJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((value, at) => sameJson(value, b[at]));
@@ -15,7 +15,7 @@ export function sameJson(a: unknown, b: unknown): boolean {
   return true;
 }
 
-/** The value of a field, without those that every object inherits: a label may be named `constructor`. */
+/** Returns an object's own field and ignores inherited ones: a label may be named `constructor`. */
 export function ownField(fields: Readonly<Record<string, unknown>>, name: string): unknown {
   return Object.hasOwn(fields, name) ? fields[name] : undefined;
 }

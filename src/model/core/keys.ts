@@ -6,28 +6,28 @@ import { type Kind, type KindInfo, kinds } from './kinds.ts';
 export const root = 'photoncloud/clusters';
 const roots = { cluster: root, deployer: 'deployer/clusters', secrets: 'secrets/clusters' } as const;
 
-/** Prefix of every key of a cluster, with a slash at the end. */
+/** Returns the prefix of every key of a cluster, with a slash at the end. */
 export function clusterPrefix(clusterId: string): string {
   return `${root}/${clusterId}/`;
 }
 
-/** Prefix of the deployer's own records: join tokens, waiting machines, audit chains. */
+/** Returns the prefix of the deployer's own records: join tokens, waiting machines, audit chains. */
 export function deployerPrefix(clusterId: string): string {
   return `${roots.deployer}/${clusterId}/`;
 }
 
-/** Prefix of the encrypted values of secrets, and of the records of logins. Of people, only operators can read it. */
+/** Returns the prefix of encrypted secret values and of login records. Operators are the only users who can read it. */
 export function secretsPrefix(clusterId: string): string {
   return `${roots.secrets}/${clusterId}/`;
 }
 
-/** The cluster id in a key, or undefined if the key belongs to no cluster. */
+/** Returns the cluster id in a key, or undefined if the key belongs to no cluster. */
 export function clusterIn(key: string): string | undefined {
   const above = Object.values(roots).find((one) => key.startsWith(`${one}/`));
   return above === undefined ? undefined : key.slice(above.length + 1).split('/', 1)[0] || undefined;
 }
 
-/** The part of a kind's keys before the cluster id. */
+/** Returns the part of a kind's keys before the cluster id. */
 export function rootOf(kind: Kind): string {
   const info: KindInfo = kinds[kind];
   return roots[info.root ?? 'cluster'];
@@ -42,17 +42,17 @@ const fieldsByKind = Object.fromEntries(
   Object.entries(segmentsOf).map(([kind, segments]) => [kind, segments.filter((s) => s.startsWith('{')).map((s) => s.slice(1, -1))]),
 ) as Record<Kind, string[]>;
 
-/** The record's fields that make up its key, in the order of the key: `['service', 'instance_id']`. */
+/** Returns the record's fields that make up its key, in the order of the key: `['service', 'instance_id']`. */
 export function idFields(kind: Kind): readonly string[] {
   return fieldsByKind[kind];
 }
 
-/** Full key of a record. `ids` are the values of `idFields(kind)`, in the same order. */
+/** Returns the full key of a record. `ids` are the values of `idFields(kind)`, in the same order. */
 export function keyOf(clusterId: string, kind: Kind, ...ids: string[]): string {
   return prefixOfKind(clusterId, kind) + fill(kind, ids, fieldsByKind[kind].length).join('/');
 }
 
-/** Prefix of all records of a kind, with a slash at the end, narrowed by the given leading ids. For a kind without ids: its key. */
+/** Returns the prefix, ending in a slash, of a kind's records with the given leading ids. For a kind without ids, returns its key. */
 export function prefixOf(clusterId: string, kind: Kind, ...ids: string[]): string {
   const count = fieldsByKind[kind].length;
   if (count === 0) return keyOf(clusterId, kind);
@@ -68,22 +68,22 @@ export function isReportedKind(kind: Kind): kind is ReportedKind {
   return reportedKinds.includes(kind);
 }
 
-/** Prefix of everything that an agent reports, or that all agents report. */
+/** Returns the prefix of everything that an agent reports, or that all agents report. */
 export function reportsPrefix(clusterId: string, nodeId?: string): string {
   return `${clusterPrefix(clusterId)}reports/${nodeId === undefined ? '' : `${nodeId}/`}`;
 }
 
-/** Key of a record that the agent of a node writes. */
+/** Returns the key of a record that the agent of a node writes. */
 export function reportedKeyOf(clusterId: string, nodeId: string, kind: ReportedKind, ...ids: string[]): string {
   return reportsPrefix(clusterId, nodeId) + fill(kind, ids, fieldsByKind[kind].length).join('/');
 }
 
-/** Whether a prefix, as written in the Store port, includes a key: everything, all keys below a slash, or one whole key. */
+/** Checks whether a prefix of the Store port includes a key. '' covers all keys, `a/` those below it, and any other text one key. */
 export function covers(prefix: string, key: string): boolean {
   return prefix === '' || prefix.endsWith('/') ? key.startsWith(prefix) : key === prefix;
 }
 
-/** Key of the leader election. */
+/** Returns the key of the leader election. */
 export function leaderKey(clusterId: string): string {
   return `${clusterPrefix(clusterId)}controller/leader`;
 }
@@ -97,7 +97,7 @@ export interface ParsedKey {
 /** By the first segment of their keys, which is never an id. */
 const kindsByTop = Map.groupBy(Object.keys(kinds) as Kind[], (kind) => segmentsOf[kind][0]);
 
-/** Kind and ids of a key, or undefined if it is not the key of a record of this cluster. */
+/** Parses a key into its kind and ids; undefined if it is not the key of a record of this cluster. */
 export function parseKey(clusterId: string, key: string): ParsedKey | undefined {
   const above = key.startsWith(root) ? root : Object.values(roots).find((one) => key.startsWith(one));
   const prefix = `${above}/${clusterId}/`;
@@ -132,7 +132,7 @@ function match(segments: readonly string[], found: readonly string[]): Record<st
   return ids;
 }
 
-/** Path segments up to and including id number `count`; with 0, the segments before the first id. */
+/** Returns the path segments up to and including id number `count`; with 0, the segments before the first id. */
 function fill(kind: Kind, ids: readonly string[], count: number): string[] {
   const out: string[] = [];
   let used = 0;

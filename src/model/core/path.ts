@@ -1,6 +1,6 @@
 // Paths of a machine or a container, as text. Without I/O.
 
-/** An absolute path without `.`, `..` and repeated slashes. Does not follow links. */
+/** Normalizes an absolute path: resolves `.` and `..`, and drops repeated slashes. Does not follow symlinks. */
 export function normalizePath(path: string): string {
   const parts: string[] = [];
   for (const part of path.split('/')) {
@@ -10,13 +10,13 @@ export function normalizePath(path: string): string {
   return `/${parts.join('/')}`;
 }
 
-/** Whether the container runtime uses files at this path of a container as root, so that no app may put links there. */
+/** Checks whether the container runtime uses this path of a container as root, so that no app may put symlinks there. */
 export function isRuntimePath(target: string): boolean {
   const path = `${normalizePath(target)}/`;
   return /^\/(dev|proc|sys)\//.test(path) && !path.startsWith('/dev/shm/');
 }
 
-/** Whether a path is a directory or below it. Both are normalized. */
+/** Checks whether `path` is `directory` or lies below it. Both must be normalized. */
 export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
 }

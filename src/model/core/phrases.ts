@@ -9,19 +9,19 @@ export const editMeta = 'photoncloud-ctl edit cluster';
 
 const mostNamed = 8;
 
-/** Prints the output of the agent, the sidecars and Caddy. */
+/** Returns the command that prints the output of a node's agent, sidecars and Caddy. */
 export function nodeLogs({ node }: Pick<About, 'node'>): string {
   return `photoncloud-ctl logs node/${node}`;
 }
 
-/** What a node needs in order to get a certificate. */
+/** Returns the advice for a node that needs a controller to sign its certificate. */
 export function reachSigner({ node, signers }: About): string {
   if (signers?.length === 0) return 'start a controller with the CA directory (--ca-dir): none that runs signs certificates';
   const which = signers ? `a controller that signs: ${signers.slice(0, mostNamed).join(', ')}` : 'a controller with a CA directory';
   return `check that ${node === unnamed.node ? 'the node' : node} reaches ${which}`;
 }
 
-/** Names in a sentence: the first few, and how many more. */
+/** Joins names for a sentence: the first few, and how many more there are. */
 export function listed(names: readonly string[]): string {
   const most = 4;
   const more = names.length - most;
@@ -41,7 +41,7 @@ export const phaseTexts: Readonly<Record<string, string>> = {
   starting: 'starting its services',
 };
 
-/** Why an instance can't leave its node: the operator wrote it there, or its data is there. */
+/** Describes why an instance can't leave its node: the operator placed it there, or its data is there. */
 export function tieText(volume: string | undefined): string {
   return volume === undefined ? 'it was placed by hand' : `the data of ${volume} is there`;
 }

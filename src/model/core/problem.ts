@@ -25,13 +25,13 @@ export interface UnknownField {
 
 const plainName = /^[A-Za-z_][A-Za-z0-9_]*$/;
 
-/** JSON path of a field or an array element below `parent`. */
+/** Returns the JSON path of a field or an array element below `parent`. */
 export function childPath(parent: string, name: string | number): string {
   if (typeof name === 'number') return `${parent}[${name}]`;
   return plainName.test(name) ? `${parent}.${name}` : `${parent}[${JSON.stringify(name)}]`;
 }
 
-/** A value as JSON, truncated to fit in a message. */
+/** Formats a value as JSON, truncated to fit in a message. */
 export function show(value: unknown): string {
   if (value === undefined) return 'nothing';
   let text: string | undefined;
@@ -46,7 +46,7 @@ export function show(value: unknown): string {
 
 const maxPartDepth = 4;
 
-/** Path of the part that makes up more than half of a value's text, at most `maxPartDepth` levels deep. */
+/** Returns the path of the part that makes up more than half of a value's text, at most `maxPartDepth` levels deep. */
 export function largestPart(value: unknown, path = '$', depth = 0): string {
   if (value === null || typeof value !== 'object' || depth === maxPartDepth) return path;
   const isList = Array.isArray(value);
@@ -55,7 +55,7 @@ export function largestPart(value: unknown, path = '$', depth = 0): string {
   return found ? largestPart(found[1], childPath(path, isList ? Number(found[0]) : found[0]), depth + 1) : path;
 }
 
-/** One line: the path, then the message. */
+/** Formats a problem as one line: the path, then the message. */
 export function describeProblem(problem: Problem): string {
   const hint = problem.nearest !== undefined && problem.rule !== 'unknown_field' ? `; did you mean ${problem.nearest}?` : '';
   return `${problem.path} ${problem.message}${hint}`;

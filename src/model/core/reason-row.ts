@@ -71,7 +71,7 @@ export function fact<const S extends Shape>(shape: S, sentence: Row<S>['sentence
   return { shape, sentence };
 }
 
-/** Whether details that were read from a record are those of a row. */
+/** Checks whether details that were read from a record have the fields and types that a reason's row declares. */
 export function fits(shape: Shape, details: Readonly<Record<string, unknown>>): boolean {
   return Object.entries(shape).every(([name, field]) => isOf(field, details[name]));
 }

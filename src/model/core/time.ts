@@ -3,7 +3,7 @@
 
 const dayMs = 86_400_000;
 
-/** RFC 3339 text of milliseconds since 1970, for the years 0 to 9999. */
+/** Formats milliseconds since 1970 as RFC 3339 text, for the years 0 to 9999. */
 export function timestamp(ms: number): string {
   const days = Math.floor(ms / dayMs);
   const rest = Math.floor(ms) - days * dayMs;

@@ -5,7 +5,7 @@ import { isReasonCode, type ReasonCode, rowOf } from './reasons.ts';
 
 const general = "read the log of the program that reports it, and the record's events";
 
-/** What the operator can do about a reason, unless its details say it: an imperative phrase in lower case, without a full stop. */
+/** Returns the advice for a reason, from its details or else its row: an imperative phrase in lower case, without a full stop. */
 export function adviceOn(code: string, about: Partial<About> = {}, details: Readonly<Record<string, unknown>> = {}): string {
   if (typeof details['advice'] === 'string') return details['advice'].replace(/^[A-Z](?=[a-z])/, (first) => first.toLowerCase());
   const found = isReasonCode(code) ? rowOf(code).advice : undefined;
@@ -18,7 +18,7 @@ export function adviceOn(code: string, about: Partial<About> = {}, details: Read
   }
 }
 
-/** The same as a sentence, for the next step of an error. */
+/** Returns the advice for a reason as a sentence, for the next step of an error. */
 export function nextStep(code: ReasonCode, about: Partial<About> = {}, details: object = {}): string {
   const advice = adviceOn(code, about, { ...details });
   return advice.startsWith('photoncloud-ctl') ? `Run ${advice}` : advice.charAt(0).toUpperCase() + advice.slice(1);

@@ -1,4 +1,4 @@
-// What a record keeps of a failure: its code, the problem without advice, and the facts. Advice is kept only if the catalogue has other.
+// Converts a failure for a record: its code, the problem, and the facts. Its advice is kept only if it differs from the catalogue's.
 import type { ErrorFacts, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from './advice.ts';
 

@@ -1,4 +1,4 @@
-// Why something is as it is, as data: a closed set of codes, each with typed details and one row in its subject.
+// The catalogue of reasons, which explain a state as data: a closed set of codes, each with typed details and one row in its subject.
 // Guarantees: programs compare codes and read details, never a sentence; a code that this version does not know is shown as it is;
 // details that `reasonOf` made fit into a record.
 import type { ErrorFacts } from '#model/core/errors.ts';
@@ -77,27 +77,27 @@ function cut(text: string): string {
   return text.length > longest.text ? `${text.slice(0, longest.text - 1)}…` : text;
 }
 
-/** A failure as a reason: the code of its error, the error in words, and its facts. */
+/** Converts a failure to a reason, from its error's code, message and facts. */
 export function reasonOfFailure({ code, message, facts }: { code: string; message: string; facts?: ErrorFacts }): Reason {
   return readReason(code, fittingDetails({ problem: message, ...facts })) ?? reasonOf('internal', { problem: message });
 }
 
-/** The same reason with more details; its code need not have all of them. */
+/** Adds details to a reason, including details that its code does not declare. */
 export function withDetails({ code, details }: Reason, more: ReasonDetails): Reason {
   return { code, details: { ...details, ...more } } as Reason;
 }
 
-/** The sentence of a reason, for the operator. */
+/** Returns the sentence of a reason, for the operator. */
 export function sentenceOf({ code, details }: Reason): string {
   return rowOf(code).sentence(details as Details<Shape>);
 }
 
-/** A reason as a record carries it; undefined if this version does not know the code, or if the details are not those of the code. */
+/** Parses the reason in a record; undefined if this version does not know the code, or if the details do not fit it. */
 export function readReason(code: string | undefined, details: Readonly<Record<string, unknown>> = {}): Reason | undefined {
   return isReasonCode(code) && fits(rowOf(code).shape, details) ? ({ code, details } as unknown as Reason) : undefined;
 }
 
-/** Whether this version knows the code. */
+/** Checks whether this version knows the code. */
 export function isReasonCode(code: string | undefined): code is ReasonCode {
   return code !== undefined && Object.hasOwn(reasons, code);
 }
@@ -131,12 +131,12 @@ export function reasonFields(reason: Reason): ReasonFields {
   return explainedFields(explainReason(reason));
 }
 
-/** The same of what a condition or a blocked entry says. */
+/** Returns the reason fields of a record for a condition or a blocked entry. */
 export function explainedFields({ reason, details, message }: Pick<Condition, 'reason' | 'details' | 'message'>): ReasonFields {
   return { reason: `${reason}: ${message}`.slice(0, longest.text), reason_code: reason, ...(details && { reason_details: details }) };
 }
 
-/** The reason that a record carries, as it was written. */
+/** Copies the reason fields of a record unchanged. */
 export function reasonFieldsOf({ reason, reason_code, reason_details }: ReasonFields): ReasonFields {
   return {
     ...(reason !== undefined && { reason }),
@@ -145,7 +145,7 @@ export function reasonFieldsOf({ reason, reason_code, reason_details }: ReasonFi
   };
 }
 
-/** The text of the reason that a record carries, without its code: for sentences that contain it. */
+/** Returns the text of the reason that a record carries, without its code: for sentences that contain it. */
 export function reasonTextOf({ reason, reason_code: code }: ReasonFields): string | undefined {
   return code !== undefined && reason?.startsWith(`${code}: `) ? reason.slice(code.length + 2) : reason;
 }

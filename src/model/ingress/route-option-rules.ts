@@ -1,4 +1,4 @@
-// Rules for what a route does with its requests.
+// Rules for the options of a route, such as headers, redirects and authentication.
 // Guarantees: Caddy loads each valid route, and returns it unchanged. One route that it refuses would block those of all services.
 import { domainToASCII, domainToUnicode } from 'node:url';
 import type { Service } from '#model/core/generated.ts';

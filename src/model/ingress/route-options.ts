@@ -1,4 +1,4 @@
-// What a route does with its requests: the fields that the controller copies from a service into the ingress tables.
+// The options of a route: the fields that the controller copies from a service into the ingress tables.
 import type { IngressTable } from '#model/core/generated.ts';
 import { wildcardOf } from './routes.ts';
 
@@ -27,14 +27,14 @@ export const routeErrorHeader = 'X-Photoncloud-Error';
 /** Its value for a request that matches no route. */
 export const noRoute = 'no_route';
 
-/** The options of a route of a service or of a table, without its other fields. */
+/** Returns only the options of a route, whether it is from a service or from a routing table. */
 export function routeOptionsOf(route: RouteOptions): RouteOptions {
   return Object.fromEntries(names.flatMap((name) => (route[name] === undefined ? [] : [[name, route[name]]])));
 }
 
 type PlacedRoute = RouteOptions & { host: string; path?: string };
 
-/** Of the routes of one service, the protected ones whose requests would reach this route with another spelling of their path. */
+/** Finds the protected routes of a service whose requests would reach this route if their path were spelled differently. */
 export function protectedBelow<T extends PlacedRoute>({ host, path = '/' }: PlacedRoute, routes: readonly T[]): T[] {
   const isBelow = (other = '/'): boolean => other.length > path.length && other.toLowerCase().startsWith(path.toLowerCase());
   return routes.filter(

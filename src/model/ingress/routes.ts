@@ -14,27 +14,27 @@ export function isHttpRoute(route: Route): route is HttpRoute {
   return route.host !== undefined;
 }
 
-/** The wildcard that matches a name: Caddy's `*` is one label. */
+/** Returns the wildcard that matches a host name. Caddy's `*` matches one label. */
 export const wildcardOf = (host: string): string => host.replace(/^[^.]*/, '*');
 
-/** The TCP and UDP routes of a service. `at`: the index in `routes`. */
+/** Returns the TCP and UDP routes of a service. `at`: the index in `routes`. */
 export function streamsOf({ name: service, routes = [] }: Pick<Service, 'name' | 'routes'>): { stream: Stream; at: number }[] {
   return routes.flatMap(({ listen, protocol = 'tcp', port = protocol === 'udp' ? listen : undefined }, at) =>
     listen === undefined ? [] : [{ stream: { listen, protocol, service, ...(port !== undefined && { port }) }, at }],
   );
 }
 
-/** Such as `5432/tcp`. */
+/** Formats the port of a TCP or UDP route, such as `5432/tcp`. */
 export function streamName({ listen, protocol }: Pick<Stream, 'listen' | 'protocol'>): string {
   return `${listen}/${protocol}`;
 }
 
-/** For the reasons that name a route by its host and path: `:5432/tcp`. */
+/** Splits `:5432/tcp` into a host and a path, for the reasons that name a route by these two. */
 export function placeOfStream({ listen, protocol }: Pick<Stream, 'listen' | 'protocol'>): { host: string; path: string } {
   return { host: `:${listen}`, path: `/${protocol}` };
 }
 
-/** Such as `example.com/shop` or `:5432/tcp`. */
+/** Formats a route, such as `example.com/shop` or `:5432/tcp`. */
 export function routeText({ host, listen, path = '/', protocol = 'tcp' }: Route): string {
   return listen === undefined ? `${host}${path}` : `:${streamName({ listen, protocol })}`;
 }

@@ -6,7 +6,7 @@ import type { Refuse } from '#model/core/problem.ts';
 
 const streamFields: readonly string[] = ['listen', 'protocol', 'port'];
 
-/** A route has either a host or `listen`, and only the fields of its kind. */
+/** Checks that each route has either a host or `listen`, and only the fields of its kind. */
 export function checkStreams(service: Service, routeFields: readonly string[], refuse: Refuse): void {
   for (const [at, route] of (service.routes ?? []).entries()) {
     const path = `$.routes[${at}]`;
@@ -24,7 +24,7 @@ export function checkStreams(service: Service, routeFields: readonly string[], r
   }
 }
 
-/** No TCP route leads to an HTTP port: its app trusts the headers of `ingress`, and a client could write them itself. */
+/** Returns why a TCP or UDP route can't use its port. HTTP ports are refused: a client could forge the trusted headers of `ingress`. */
 function targetProblem(service: Service, { port, protocol }: Stream): string | undefined {
   const { ports, protocol: main, udp_ports: udp = [] } = service;
   if (protocol === 'udp')

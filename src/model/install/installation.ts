@@ -77,7 +77,7 @@ export interface ReleaseInfo {
   arch: Architecture;
 }
 
-/** An id becomes a path, and a word of scripts. */
+/** Checks whether a value is a valid release id, and therefore safe in a path and as a word of a script. */
 export const isReleaseId = (id: unknown): id is string => typeof id === 'string' && /^\d[\w.~+-]{0,99}$/.test(id);
 
 /** The namespace of the journal for processes that run as units. There, apps cannot displace the entries of the machine. */

@@ -1,7 +1,7 @@
 // Fills in the defaults of jobs and their schedules.
 import type * as t from '#model/core/generated.ts';
 
-/** Whether the service runs continuously or to completion. */
+/** Returns the kind of a service: `service` runs continuously, and `job` to completion. */
 export function serviceKindOf(service: Pick<t.Service, 'kind'>): 'service' | 'job' {
   return service.kind ?? 'service';
 }
@@ -14,7 +14,7 @@ export interface ResolvedJob {
   keep: number;
 }
 
-/** Settings for the runs of a job. */
+/** Returns the settings for the runs of a job, with their defaults. */
 export function jobOf(service: Pick<t.Service, 'job'>): ResolvedJob {
   const job = service.job ?? {};
   return {
@@ -27,7 +27,7 @@ export function jobOf(service: Pick<t.Service, 'job'>): ResolvedJob {
 
 export type ResolvedSchedule = Required<NonNullable<t.Service['schedule']>>;
 
-/** The schedule of a job, with its defaults; undefined if it has none. */
+/** Returns the schedule of a job, with its defaults; undefined if it has none. */
 export function scheduleOf(service: Pick<t.Service, 'schedule'>): ResolvedSchedule | undefined {
   const { schedule } = service;
   return (

@@ -1,7 +1,7 @@
-// Whether a job counts as failed, for `problems` and for tables.
+// Finds the jobs whose last run has failed, for `problems` and for tables.
 import type { JobRun } from '#model/core/generated.ts';
 
-/** The last completed run of each job, if it has failed. */
+/** Returns the last completed run of each job, if it has failed. */
 export function lastFailedRuns(runs: Iterable<JobRun>): Map<string, JobRun> {
   const last = new Map<string, JobRun>();
   for (const run of runs)

@@ -1,4 +1,4 @@
-// Rules for what only jobs have, and what only services have.
+// Rules for the fields that only jobs have, and those that only services have.
 import type { Service } from '#model/core/generated.ts';
 import { childPath, type Refuse } from '#model/core/problem.ts';
 
@@ -21,7 +21,7 @@ export const serviceOnly = [
   'extra_ports',
 ] as const;
 
-/** A job has no replicas, receives no calls and is not replaced while it runs. A service has no runs. */
+/** Refuses fields that don't fit the kind: a job has no replicas, calls or updates, and a service has no runs. */
 export function checkJob(service: Service, refuse: Refuse): void {
   const isJob = service.kind === 'job';
   for (const field of isJob ? serviceOnly : (['job', 'schedule'] as const)) {

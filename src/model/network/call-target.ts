@@ -6,7 +6,7 @@ import type { CallTarget, Service } from '#model/core/generated.ts';
 
 export type TargetSpec = NonNullable<CallTarget['spec']>;
 
-/** What callers and the service's own sidecar need to route and admit calls. */
+/** Returns the fields of a service that its callers and its own sidecar need to route and admit calls. */
 export function targetSpecOf(service: Service): TargetSpec {
   const { mesh_mode: mode, ports, protocol, stack, udp_ports: udp } = service;
   const port = ports[protocol];

@@ -2,19 +2,19 @@
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type * as t from '#model/core/generated.ts';
 
-/** The networks that a service joins; none outside of a stack. */
+/** Returns the networks that a service joins; none outside of a stack. */
 export function joinedNetworksOf({ networks, stack }: Pick<t.Service, 'networks' | 'stack'>): readonly string[] {
   return stack === undefined ? [] : (networks ?? [`${stack}_default`]);
 }
 
-/** How many seconds a draining instance may keep its connections. */
+/** Returns how many seconds a draining instance may keep its connections. */
 export function drainOf(service: Pick<t.Service, 'drain_s'>): number {
   return service.drain_s ?? 30;
 }
 
 export type ResolvedTraffic = Required<NonNullable<t.Service['traffic']>>;
 
-/** How sidecars call a service. By default one attempt may take as long as the whole call. */
+/** Returns the settings with which sidecars call a service. By default one attempt may take as long as the whole call. */
 export function trafficOf(service: { traffic?: t.Service['traffic'] }): ResolvedTraffic {
   const traffic = service.traffic ?? {};
   const timeout_ms = traffic.timeout_ms ?? 60_000;
@@ -29,7 +29,7 @@ export function trafficOf(service: { traffic?: t.Service['traffic'] }): Resolved
   };
 }
 
-/** Whether the instances of a service have a sidecar. */
+/** Returns the mesh mode of a service: `agent` if its instances have a sidecar, else `none`. */
 export function meshModeOf({ mesh_mode: mode, run }: Pick<t.Service, 'mesh_mode' | 'run'>): 'agent' | 'none' {
   return mode ?? (run && abilitiesOf(run).isModule ? 'none' : 'agent');
 }

@@ -5,7 +5,7 @@ import { machinePortsOf } from './publish.ts';
 
 export type ResolvedExtraPort = t.ExtraPort & Required<Pick<t.ExtraPort, 'protocol'>>;
 
-/** The extra ports of a service, sorted by number: their order does not matter. */
+/** Returns the extra ports of a service, sorted by number: their order does not matter. */
 export function extraPortsOf({ extra_ports: ports = [] }: Pick<t.Service, 'extra_ports'>): ResolvedExtraPort[] {
   const resolved = ports.map(({ port, protocol = 'tcp', host_port }) => ({
     port,
@@ -20,33 +20,33 @@ export interface PortsSpec extends Partial<Pick<t.Service, 'ports' | 'protocol' 
   extra_ports?: readonly t.ExtraPort[];
 }
 
-/** The port of the node that is fixed for the main port, then for each extra port; undefined for one that is allocated. */
+/** Returns the fixed node port of the main port, then of each extra port; undefined for a port that is allocated. */
 export function fixedPortsOf({ app, extra_ports: extra = [], ports, protocol, run }: PortsSpec): (number | undefined)[] {
   if (run?.network !== 'host') return [run, ...extra].map((one) => one?.host_port);
   return [protocol && (ports?.[protocol] ?? app?.container_port), ...extra.map(({ port }) => port)];
 }
 
-/** Ports of a node that the service fixes. */
+/** Returns the node ports that a service fixes for its main port and its extra ports. */
 export function hostPortsOf(spec: PortsSpec): number[] {
   return fixedPortsOf(spec).filter((port) => port !== undefined);
 }
 
-/** The same, and those that it publishes. */
+/** Returns all node ports that a service fixes, including published ones. */
 export function claimedPortsOf(spec: PortsSpec): number[] {
   return [...hostPortsOf(spec), ...machinePortsOf(spec.run).map(({ port }) => port)];
 }
 
-/** The protocol of calls to the app; undefined if it has no port for them, like a queue worker. */
+/** Returns the protocol of calls to the app; undefined if it has no port for them, like a queue worker. */
 export function calledProtocolOf({ ports, protocol }: Pick<t.Service, 'ports' | 'protocol'>): t.Service['protocol'] | undefined {
   return ports[protocol] === undefined ? undefined : protocol;
 }
 
-/** Whether the name of a service leads to every port of its containers, and to each port only itself. */
+/** Checks whether a service's name leads to every port of its containers, with each port number unchanged. */
 export function hasEveryPort({ kind, mesh_mode: mode, run, stack }: Pick<t.Service, 'kind' | 'mesh_mode' | 'run' | 'stack'>): boolean {
   return stack !== undefined && kind !== 'job' && mode !== 'none' && run !== undefined && abilitiesOf(run).hasOwnNetwork;
 }
 
-/** The main port of a service, if it has one, and its extra ports. */
+/** Returns the main port of a service, if it has one, and its extra ports. */
 export function declaredPortsOf({
   extra_ports: extra = [],
   ports,

@@ -4,7 +4,7 @@ import type { Publication, Run } from '#model/core/generated.ts';
 
 export type ResolvedPublication = Publication & Required<Pick<Publication, 'protocol'>>;
 
-/** With defaults, with one spelling of each address, and sorted: none of these may change a revision. */
+/** Returns the published ports with defaults, with canonical addresses, and sorted: none of these may change a revision. */
 export function publicationsOf(run: Pick<Run, 'publish'> | undefined): ResolvedPublication[] {
   const all = (run?.publish ?? []).map(({ address, host_port, port, protocol = 'tcp' }) => ({
     ...(address !== undefined && { address: normalizedIp(address) ?? address }),
@@ -26,7 +26,7 @@ export interface MachinePort {
 
 const machinePorts = new WeakMap<readonly Publication[], MachinePort[]>();
 
-/** The published ports that have a fixed number. */
+/** Returns the published ports that have a fixed number. */
 export function machinePortsOf(run: Pick<Run, 'publish'> | undefined): readonly MachinePort[] {
   if (!run?.publish) return [];
   // Placement asks once for each node.
@@ -39,7 +39,7 @@ export function machinePortsOf(run: Pick<Run, 'publish'> | undefined): readonly 
   return ports;
 }
 
-/** Whether two programs can't both have this port. */
+/** Checks whether two ports conflict, so that only one process can bind them. */
 export function isSamePort(a: MachinePort, b: MachinePort): boolean {
   return a.port === b.port && a.protocol === b.protocol && (a.addr === b.addr || isUnspecified(a.addr) || isUnspecified(b.addr));
 }

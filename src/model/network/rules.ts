@@ -11,7 +11,7 @@ export const reservedService = 'ingress';
 /** People, as callers in policies: they use `photoncloud-ctl port-forward`. No Service record may have this name. */
 export const peopleCaller = 'port-forward';
 
-/** A service that nothing calls has no ports at all: with a protocol or other ports, one was forgotten. */
+/** Checks a service without a main port. If nothing calls it, it has no ports; a protocol or other ports mean that one was forgotten. */
 export function checkPortless({ drain_s, health, ports, protocol, run, traffic }: Service, refuse: Refuse): void {
   if (!run || protocol !== 'tcp' || Object.keys(ports).length > 0) {
     const message = `must have the port of the protocol: ${protocol}; found ${show(ports)}. If nothing calls the service, leave out both ports and protocol`;
@@ -28,7 +28,7 @@ export function checkPortless({ drain_s, health, ports, protocol, run, traffic }
     refuse('$.drain_s', drain_s, 'port', 'is for connections, which a service without ports does not get; set run.stop_timeout_s instead');
 }
 
-/** Callers choose a port by its number, and a node has each of its ports only once. */
+/** Checks that extra ports come with a main port and are unique: callers choose a port by its number, and a node has each only once. */
 export function checkExtraPorts(service: Service, refuse: Refuse): void {
   const { extra_ports: extra = [], ports, protocol, run } = service;
   const main = ports[protocol];
@@ -92,7 +92,7 @@ export function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
     refuse('$.service_range', meta.service_range, 'network', `must not overlap the WireGuard mesh, ${wireguardRangeOf(meta)}`);
 }
 
-/** A policy says how calls are secured, for which it needs two fields, or whether they are allowed, or both. */
+/** Checks that a policy has `mode` with `mtls_required`, or `access`, or all three. */
 export function checkPolicy({ access, mode, mtls_required: required, source_service: source }: MTLSPolicy, refuse: Refuse): void {
   if (source === peopleCaller && mode !== undefined)
     refuse('$.mode', mode, 'caller', `has no effect for ${peopleCaller}, whose connections are always secured; leave it out`);

@@ -11,7 +11,7 @@ export interface ServiceRange {
   size: number;
 }
 
-/** Undefined if the text is not the first address of an IPv4 network with a prefix of 8 to 28 bits. */
+/** Parses a service range; undefined unless the text is the first address of an IPv4 network with a prefix of 8 to 28 bits. */
 export function parseServiceRange(text: string): ServiceRange | undefined {
   const [, address = '', prefix = ''] = /^([0-9.]+)\/([1-9][0-9]?)$/.exec(text) ?? [];
   const bits = Number(prefix);
@@ -20,19 +20,19 @@ export function parseServiceRange(text: string): ServiceRange | undefined {
   return range.first % range.size === 0 ? range : undefined;
 }
 
-/** The range of a cluster. Its record is valid, or not known yet. */
+/** Returns the service range of a cluster. Its meta record must be valid, or undefined while it is unknown. */
 export function serviceRangeOf(meta: Pick<ClusterMeta, 'service_range'> | undefined): ServiceRange {
   return parseServiceRange(meta?.service_range ?? defaultServiceRange) ?? { first: 0, size: 0 };
 }
 
-/** Address of the DNS server: the first usable one. */
+/** Returns the address of the DNS server: the first usable address of the range. */
 export function dnsAddressOf(range: string): string {
   const parsed = parseServiceRange(range);
   if (!parsed) throw new TypeError(`not a service range: ${range}`);
   return addressOfNumber(parsed.first + 1);
 }
 
-/** Where the sidecar accepts DNS connections of a service's processes. At its virtual address, the sidecar accepts calls to the service. */
+/** Returns the address where the sidecar accepts DNS connections from a service's processes. The virtual address itself is for calls. */
 export function dnsQueueOf(virtualAddress: string): string {
   return virtualAddress.replace(/^[0-9]+/, '127');
 }
@@ -40,7 +40,7 @@ export function dnsQueueOf(virtualAddress: string): string {
 /** DNS queries that one service may send on a node. At this rate they fill less than half of a small machine's table of connections. */
 export const dnsQueryRate = { perSecond: 1000, burst: 4000 };
 
-/** Whether the network has this IPv4 address. */
+/** Checks whether an IPv4 address is in the service range. */
 export function isInServiceRange({ first, size }: ServiceRange, address: string): boolean {
   const number = numberOfAddress(address);
   return number >= first && number < first + size;

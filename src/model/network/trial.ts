@@ -10,7 +10,7 @@ export function trialService(role: 'app' | 'caller', nowMs: number): string {
   return `doctor-${role}-${nowMs}`;
 }
 
-/** Whether the service is that of a trial which may still run. */
+/** Checks whether a service belongs to a trial of `doctor` that may still be running. */
 export function isOnTrial(service: string, nowMs: number): boolean {
   return Math.abs(nowMs - Number(/^doctor-(?:app|caller)-(\d+)$/.exec(service)?.[1])) < trialMs;
 }

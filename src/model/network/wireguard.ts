@@ -11,7 +11,7 @@ export const wireguardMtu = 1380;
 export const keepaliveS = 25;
 export const defaultWireguardRange = '10.212.0.0/16';
 
-/** Undefined if the cluster has no WireGuard mesh. */
+/** Returns the address range of the WireGuard mesh; undefined if the cluster has none. */
 export function wireguardRangeOf(meta: Pick<ClusterMeta, 'network' | 'wireguard_range'> | undefined): string | undefined {
   return meta?.network === 'wireguard' ? (meta.wireguard_range ?? defaultWireguardRange) : undefined;
 }
@@ -21,9 +21,9 @@ export function isInRange(range: string, address: string): boolean {
   return parsed !== undefined && isInServiceRange(parsed, address);
 }
 
-/** Whether the text is a key in the one spelling that `wg` prints. */
+/** Checks whether the text is a key in the one spelling that `wg` prints. */
 export const isWireguardKey = (text: unknown): text is string =>
   typeof text === 'string' && /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/.test(text);
 
-/** `HOST:PORT` of the WireGuard at an address. */
+/** Returns the WireGuard endpoint at an address, as `HOST:PORT`. */
 export const endpointAt = (ip: string): string => `${ip.includes(':') ? `[${ip}]` : ip}:${wireguardPort}`;

@@ -7,7 +7,7 @@ export const containerEngines = {
 
 export type ContainerEngineName = keyof typeof containerEngines;
 
-/** The engine that a node reports: none for Docker, which is the default. */
+/** Returns the engine that a node reports: none for Docker, which is the default. */
 export function reportedEngineOf({ enabled, engine }: { enabled: boolean; engine?: ContainerEngineName }): ContainerEngineName | undefined {
   return enabled && engine === 'podman' ? engine : undefined;
 }
@@ -15,7 +15,7 @@ export function reportedEngineOf({ enabled, engine }: { enabled: boolean; engine
 /** Exists while the snap of Docker is installed and enabled. */
 export const dockerSnapUnit = '/etc/systemd/system/snap.docker.dockerd.service';
 
-/** From `[docker]` of an agent's configuration. Without a path, a client of Docker reads DOCKER_HOST. */
+/** Returns the engine's socket from `[docker]` of an agent's configuration. Without a path, a Docker client reads DOCKER_HOST. */
 export function engineSocketOf({ engine, socket }: { engine?: ContainerEngineName; socket?: string }): {
   socketPath?: string;
   isPodman: boolean;
@@ -25,7 +25,7 @@ export function engineSocketOf({ engine, socket }: { engine?: ContainerEngineNam
   return { ...(socketPath !== undefined && { socketPath }), isPodman };
 }
 
-/** `runc 1.1.5` or `crun 1.8.1`, for a result of `runcVersionOf`. */
+/** Formats a result of `runcVersionOf`, such as `runc 1.1.5` or `crun 1.8.1`. */
 export function runtimeName(version: string): string {
   return version.startsWith('crun ') ? version : `runc ${version}`;
 }

@@ -9,7 +9,7 @@ export interface Timings {
   events_ttl_s: number;
 }
 
-/** Timings of the cluster; the defaults if its meta record is not known yet. */
+/** Returns the timings of the cluster; the defaults if its meta record is not known yet. */
 export function timingsOf(meta: t.ClusterMeta | undefined): Timings {
   const timings = meta?.timings ?? {};
   return {
@@ -21,22 +21,22 @@ export function timingsOf(meta: t.ClusterMeta | undefined): Timings {
   };
 }
 
-/** Ports that may be allocated on a node, from and to included. The default is outside the kernel's ephemeral range. */
+/** Returns the inclusive range of ports that may be allocated on a node. The default is outside the kernel's ephemeral range. */
 export function portRangeOf(node: Pick<t.Node, 'port_range'>): { from: number; to: number } {
   return { from: node.port_range?.from ?? 20_000, to: node.port_range?.to ?? 29_999 };
 }
 
-/** The address that apps on a node listen on. */
+/** Returns the address that apps on a node listen on. */
 export function appAddrOf(node: Pick<t.Node, 'app_addr'>): string {
   return node.app_addr ?? '127.0.0.1';
 }
 
-/** The operator's intent for a node. */
+/** Returns the operator's intent for a node. */
 export function intentOf(node: Pick<t.Node, 'intent'>): NonNullable<t.Node['intent']> {
   return node.intent ?? 'active';
 }
 
-/** The node's state as the controller determined it. */
+/** Returns the node's state as the controller determined it. */
 export function nodeStateOf(node: Pick<t.Node, 'state'>): NonNullable<t.Node['state']> {
   return node.state ?? 'pending';
 }

@@ -5,7 +5,7 @@ export const defaultConfigFile = '/etc/photoncloud/node-agent.toml';
 
 export const defaultDataDir = '/var/lib/photoncloud';
 
-/** Paths below the agent's `data_dir`. */
+/** Returns the paths of the files below the agent's `data_dir`. */
 export function pathsOf(dataDir: string) {
   return {
     /** The node's certificates and the roots that all programs on this node trust. */

@@ -31,7 +31,7 @@ export function parseConstraint(given: string): Constraint | undefined {
   return service === undefined ? undefined : { form: 'affinity', service, isNegated: not !== undefined };
 }
 
-/** The constraints of a service and those of its preferences, with their JSON paths. */
+/** Returns the constraints of a service and those of its preferences, with their JSON paths. */
 export function constraintsOf({ placement }: Pick<Service, 'placement'>): { path: string; text: string }[] {
   return [
     ...(placement?.constraints ?? []).map((text, at) => ({ path: `$.placement.constraints[${at}]`, text })),

@@ -71,12 +71,12 @@ function refuse(ast: ASTNode, message: string): never {
   throw new ParseError(message, ast);
 }
 
-/** The library notes it in each part that it has checked. */
+/** Returns the type that the CEL library noted in a part of a checked expression. */
 function typeOf(ast: ASTNode): string {
   return (ast as { checkedType?: { name: string } }).checkedType?.name ?? '';
 }
 
-/** The labels are the only map. */
+/** Checks whether a part of an expression is a map. The labels are the only one. */
 function isMap(ast: ASTNode): boolean {
   return typeOf(ast).startsWith('map');
 }
@@ -85,7 +85,7 @@ function variableIn(ast: ASTNode | undefined): string | undefined {
   return ast?.op === 'id' ? ast.args : undefined;
 }
 
-/** The steps of a checked expression in the worst case. Throws for a part that is not allowed. `key`: the variable of a loop over labels. */
+/** Counts the worst-case steps of a checked expression. Throws for a forbidden part. `key`: the variable of a loop over labels. */
 function stepsOf(ast: ASTNode, key?: string): number {
   switch (ast.op) {
     case 'value':
@@ -125,7 +125,7 @@ function stepsOf(ast: ASTNode, key?: string): number {
   }
 }
 
-/** So no list is larger than it is written, or than a node's. */
+/** Counts the steps of parts that must be texts, numbers or bools, so that no list is larger than it is written, or than a node's. */
 function plainSteps(parts: readonly ASTNode[], key: string | undefined): number {
   const other = parts.find((part) => !plainTypes.includes(typeOf(part)));
   if (other) refuse(other, `a text, a number or a bool is needed here; found ${typeOf(other)}`);
@@ -166,7 +166,7 @@ function compile(source: string): Compiled {
   }
 }
 
-/** What is wrong with the expressions of a service whose record is valid otherwise. */
+/** Finds the problems in the placement expressions of an otherwise valid service. */
 export function expressionProblems(service: Pick<Service, 'placement'>): Problem[] {
   let steps = 0;
   return constraintsOf(service).flatMap(({ path, text }) => {
@@ -219,7 +219,7 @@ export function nodeTestOf(constraint: Exclude<Constraint, { form: 'affinity' }>
   return test;
 }
 
-/** Keeps a result while the node's record is unchanged: a service that waits is planned again and again. */
+/** Compiles an expression into a node test. It caches the result for each node record, because a waiting service is planned repeatedly. */
 function expressionTestOf(source: string): NodeTest {
   const compiled = compile(source);
   if ('problem' in compiled) return () => compiled;

@@ -3,7 +3,7 @@ import type { Service } from '#model/core/generated.ts';
 import { type Refuse, show } from '#model/core/problem.ts';
 import { constraintsOf, parseConstraint } from './constraints.ts';
 
-/** The content of expressions is checked in `expressions.ts`. */
+/** Checks the form of a service's constraints. `expressions.ts` checks the content of expressions. */
 export function checkConstraints(service: Service, refuse: Refuse): void {
   for (const { path, text } of constraintsOf(service)) {
     const constraint = parseConstraint(text);

@@ -26,17 +26,17 @@ export const internalCa: SecretId = { scope: clusterScope, name: 'tls-ca' };
 export const oidcSecret: SecretId = { scope: clusterScope, name: 'oidc' };
 const withoutStack = '_';
 
-/** The scope whose secrets the services of a stack, or those without one, can use. */
+/** Returns the scope whose secrets the services of a stack, or those without one, can use. */
 export function scopeOf(stack: string | undefined): string {
   return stack ?? withoutStack;
 }
 
-/** The inverse of `scopeOf`. */
+/** Returns the stack of a secret scope; undefined for the scope of services without a stack. */
 export function stackOfScope(scope: string): string | undefined {
   return scope === withoutStack ? undefined : scope;
 }
 
-/** Whether a service can use it: the cluster's own keys and registry logins are secrets too. */
+/** Checks whether services can use a secret. They can't use the cluster's own keys and registry logins, which are secrets too. */
 export function isUsable({ name, scope }: SecretId): boolean {
   return /^\w[\w.-]{0,252}$/.test(name) && /^(_|[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)$/.test(scope);
 }
@@ -48,7 +48,7 @@ export interface SecretName {
   stack?: string | undefined;
 }
 
-/** Throws `invalid_argument`, without the text: it may be a value. */
+/** Parses the name of a secret. Throws `invalid_argument` without quoting the text, which may be a secret value. */
 export function parseSecretId({ name: text, stack }: SecretName): SecretId {
   const [, scope = scopeOf(stack), name = text] = (stack === undefined && /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text)) || [];
   if (isUsable({ scope, name }) || isOidcSecret({ scope, name })) return { scope, name };
@@ -57,12 +57,12 @@ export function parseSecretId({ name: text, stack }: SecretName): SecretId {
   });
 }
 
-/** The key of a secret in maps. */
+/** Returns the key of a secret in maps. */
 export function secretKey({ name, scope }: SecretId): string {
   return `${scope}/${name}`;
 }
 
-/** For people: `NAME`, or `STACK/NAME`. */
+/** Formats a secret's id for users: `NAME`, or `STACK/NAME`. */
 export function secretName(id: SecretId): string {
   return id.scope === withoutStack ? id.name : secretKey(id);
 }
@@ -71,7 +71,7 @@ export function secretTitle(id: SecretId): string {
   return `secret/${secretName(id)}`;
 }
 
-/** One form for all lists that mean the same: sorted, with the target of each file, and without other defaults or unknown fields. */
+/** Normalizes a list of secrets: sorted, with the target of each file, and without other defaults or unknown fields. */
 export function resolveSecrets(uses: readonly SecretUse[]): SecretUse[] {
   const resolved = uses.map(({ env, gid, mode, name, on_change: onChange = 'restart', signal, target, uid, variables, version }) => ({
     name,
@@ -91,7 +91,7 @@ export function resolveSecrets(uses: readonly SecretUse[]): SecretUse[] {
 /** Where an app finds the files of its secrets, unless their targets are absolute. */
 export const secretsDirectory = '/run/secrets';
 
-/** The path of a secret's file in a container; undefined if it is no file. */
+/** Returns the path of a secret's file in a container; undefined if it is no file. */
 export function secretPathOf(use: SecretUse): string | undefined {
   const target = resolveSecrets([use])[0]?.target;
   return target && normalizePath(target.startsWith('/') ? target : `${secretsDirectory}/${target}`);
@@ -101,18 +101,18 @@ const placeOf = ({ env, name, target, variables }: SecretUse): string =>
   variables ? `==${name}` : env === undefined ? (target ?? name) : `=${env}`;
 const restarts = (use: SecretUse): boolean => (use.on_change ?? 'restart') === 'restart';
 
-/** Whether it is a file that changes while the app runs. */
+/** Checks whether a secret is a file that changes while the app runs. */
 export function isReplacedInPlace(use: SecretUse): boolean {
   return !restarts(use) && secretPathOf(use) !== undefined;
 }
 
-/** What a revision covers of a secret: its version only if a new one restarts the app. */
+/** Returns the part of a secret that counts for the revision. The version counts only if a new one restarts the app. */
 export function inRevision(use: SecretUse): SecretUse {
   const { version: _version, ...rest } = use;
   return restarts(use) ? use : rest;
 }
 
-/** The `run` of a revision with the versions that are not part of it, as the service requests them now. The same object if none differs. */
+/** Updates a revision's `run` to the requested versions of secrets that don't restart the app. Returns the same object if none differs. */
 export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined): R {
   if (!requested?.secrets) return run;
   const secrets = run.secrets?.map((use) => {
@@ -125,7 +125,7 @@ export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined
 
 const ofDeployment = 'compose.';
 
-/** The name of a secret that `stack deploy` writes and deletes. `secret create` and `secret set` refuse such a name. */
+/** Returns the name of a secret that `stack deploy` writes and deletes. `secret create` and `secret set` refuse such a name. */
 export function deploymentSecretName(kind: 'env' | 'secret' | 'config' | 'file', name: string): string {
   return `${ofDeployment}${kind}.${name}`;
 }
@@ -134,14 +134,14 @@ export function isOfDeployment(name: string): boolean {
   return name.startsWith(ofDeployment);
 }
 
-/** The value of a secret with `variables`. Their order does not change it. */
+/** Encodes the value of a secret with `variables`. Their order does not change the result. */
 export function encodeVariables(variables: Readonly<Record<string, string>>): Buffer {
   return Buffer.from(JSON.stringify(Object.entries(variables).sort(([a], [b]) => (a < b ? -1 : 1))));
 }
 
 const mostVariables = 1024;
 
-/** The reverse of `encodeVariables`. Undefined for any other value. */
+/** Decodes a value from `encodeVariables`; undefined for any other value. */
 export function decodeVariables(value: Buffer): Map<string, string> | undefined {
   try {
     const entries: unknown = JSON.parse(value.toString());
@@ -153,7 +153,7 @@ export function decodeVariables(value: Buffer): Map<string, string> | undefined 
   }
 }
 
-/** Only the variables that the record lists, because its validation and its grant cover no others. Throws `process_failed` if one is missing. */
+/** Returns only the variables that the record lists, as validation and grant cover no others. Throws `process_failed` if one is missing. */
 export function listedVariables({ name, variables }: SecretUse, value: Buffer): [name: string, text: string][] {
   if (!variables) return [];
   const all = decodeVariables(value);
@@ -170,7 +170,7 @@ export function isOidcSecret(id: SecretId): boolean {
 
 const ofAlert = 'alert:';
 
-/** The secret with the URL of an alert channel. */
+/** Returns the secret with the URL of an alert channel. */
 export function alertSecret(channel: string): SecretId {
   return { scope: clusterScope, name: `${ofAlert}${channel}` };
 }

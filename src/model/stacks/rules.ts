@@ -11,7 +11,7 @@ export function checkStack({ aliases, name, networks, stack }: Service, refuse: 
     refuse('$.aliases', aliases, 'stack', 'are for the services of the same stack; set stack, or leave them out');
 }
 
-/** Throws `invalid_argument`. */
+/** Checks the name of a stack, and throws `invalid_argument` if it is invalid. */
 export function checkStackName(name: string): void {
   if (/^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/.test(name)) return;
   throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of a stack`, {

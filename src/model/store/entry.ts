@@ -44,7 +44,7 @@ export interface InvalidRecord {
 type EntryOf<K extends Kind> = K extends Kind ? { ok: true; kind: K; ids: Record<string, string>; entry: Entry<RecordByKind[K]> } : never;
 export type ParsedEntry = EntryOf<Kind> | { ok: false; invalid: InvalidRecord };
 
-/** The ids in a record, in the order of its key. Throws if the record does not contain all of them. */
+/** Returns the ids in a record, in the order of its key. Throws if the record does not contain all of them. */
 export function idsOf(kind: Kind, record: AnyRecord): string[] {
   const fields = record as unknown as Record<string, unknown>;
   return idFields(kind).map((field) => {

@@ -1,7 +1,7 @@
 // Finds the known name that is most similar to an unknown name, for "did you mean" hints.
 // Guarantees: pure and deterministic; if several names are equally similar, the first one wins.
 
-/** The most similar known name, or undefined if none is similar enough for a hint. */
+/** Returns the most similar known name, or undefined if none is similar enough for a hint. */
 export function nearest(name: string, known: Iterable<string>): string | undefined {
   if (name.length > 64) return undefined;
   const lowered = name.toLowerCase();
@@ -17,12 +17,12 @@ export function nearest(name: string, known: Iterable<string>): string | undefin
   return best;
 }
 
-/** Ignores case and separators: `maxSurge`, `max-surge` and `max_surge` are the same name. */
+/** Drops case and separators, so that `maxSurge`, `max-surge` and `max_surge` are the same name. */
 function normalized(name: string): string {
   return name.toLowerCase().replaceAll(/[-_. ]/g, '');
 }
 
-/** Number of insertions, deletions, replacements and swaps of neighbours, at most `limit`. */
+/** Counts the insertions, deletions, replacements and swaps of neighbours between two texts, up to `limit`. */
 function editDistance(a: string, b: string, limit: number): number {
   if (Math.abs(a.length - b.length) >= limit) return limit;
   let beforeLast: number[] = [];

@@ -49,7 +49,7 @@ function volume(text: string): unknown {
   return { source, target, ...(mode?.split(',').includes('ro') && { read_only: true }) };
 }
 
-/** A suggestion such as `; write 30` for a value of the wrong type, or '' if there is none. `protocol` is the service's. */
+/** Returns a suggestion such as `; write 30` for a value of the wrong type, or '' if there is none. `protocol` is the service's. */
 export function suggestion(path: string, found: unknown, expected: string, protocol: string): string {
   if (typeof found === 'string' && found.length > maxSuggestedLength) return '';
   if (/^\$\.ports(\.\w+)?$/.test(path)) return portHint(found, expected, protocol);

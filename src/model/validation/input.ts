@@ -1,4 +1,4 @@
-// Validates what a person writes. It is apart from validate.ts, which agents and sidecars use too, because it needs the library for CEL.
+// Validates user input. It is separate from validate.ts, which agents and sidecars use too, because it needs the CEL library.
 import { constraintsOf, nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
 import { expressionProblems } from '#model/placement/expressions.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -14,7 +14,7 @@ export function validateInput<K extends Kind>(kind: K, value: unknown): Validate
   return problems.length > 0 ? { ok: false, problems } : result;
 }
 
-/** Comparisons of labels that are meant as expressions. In a stored record they keep their meaning. */
+/** Finds label comparisons that were meant as expressions. In a stored record they keep their meaning. */
 function misreadExpressions(service: Service): Problem[] {
   return constraintsOf(service).flatMap(({ path, text }) => {
     const constraint = parseConstraint(text);

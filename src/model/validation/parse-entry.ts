@@ -39,7 +39,7 @@ function parseText(kind: Kind, text: string): ReturnType<typeof validateRecord> 
   return validateRecord(kind, value, { unknownFields: 'keep', bytes: Buffer.byteLength(text) });
 }
 
-/** Fields of a valid record that disagree with its key. */
+/** Finds the fields of a valid record that disagree with its key. */
 export function idProblems(clusterId: string, kind: Kind, ids: Readonly<Record<string, string>>, record: AnyRecord): Problem[] {
   const problems: Problem[] = [];
   const disagree = (path: string, found: unknown, expected: string): void => {
@@ -73,7 +73,7 @@ export function idProblems(clusterId: string, kind: Kind, ids: Readonly<Record<s
   return problems;
 }
 
-/** Liveness without a lease would never expire, so that it proves nothing. */
+/** Refuses a liveness record without a lease: it would never expire, and so proves nothing. */
 function leaseProblems(kind: Kind, lease: string): Problem[] {
   if (kind !== 'liveness' || lease !== '0') return [];
   return [{ path: '$', found: 'no lease', rule: 'lease', message: 'has no lease, so it does not prove that its agent is alive' }];
@@ -86,7 +86,7 @@ function idPattern(field: string): RegExp {
   return field === 'node_id' ? nodePattern : labelPattern;
 }
 
-/** The SPIFFE id that a certificate's record must have as its subject, derived from its key. */
+/** Returns the SPIFFE id that a certificate's record must have as its subject, derived from its key. */
 function subjectOf(clusterId: string, kind: Kind, ids: Readonly<Record<string, string>>): string | undefined {
   if (kind === 'node-certificate') return `spiffe://photoncloud/${clusterId}/node/${ids['node_id']}`;
   if (kind === 'service-certificate' || kind === 'issued-certificate') return `spiffe://photoncloud/${clusterId}/service/${ids['service']}`;

@@ -125,7 +125,7 @@ function missing(error: ErrorObject, at: string, schema: Schema): Problem {
   return { path: childPath(at, name), found: 'nothing', rule: 'required', message: `is missing; it must be ${expected}` };
 }
 
-/** An unknown field with the field that was probably meant: a similar name in the same object, or the same name elsewhere in the record. */
+/** Returns an unknown field with the one that was probably meant: a similar name beside it, or the same name elsewhere in the record. */
 export function unknownOf(error: ErrorObject, root: unknown, record: Schema): UnknownField {
   const name = String(error.params['additionalProperty']);
   const siblings = Object.keys(((error.parentSchema ?? {}) as Schema).properties ?? {});
@@ -144,7 +144,7 @@ function findElsewhere(name: string, schema: Schema, path: string): string | und
   return undefined;
 }
 
-/** An unknown field as a problem, for callers that refuse unknown fields. */
+/** Converts an unknown field to a problem, for callers that refuse unknown fields. */
 export function unknownFieldProblem(field: UnknownField, known: string): Problem {
   const hint = field.nearest === undefined ? '' : `; did you mean ${field.nearest}?`;
   return { ...field, found: 'an unknown field', rule: 'unknown_field', message: `is not a field of ${known}${hint}` };

@@ -140,14 +140,14 @@ const files: Record<SchemaFile, unknown> = {
   'waiting-machine': waitingMachine,
 };
 
-/** The schema of a kind. */
+/** Returns the schema of a kind. */
 export function schemaOf(kind: Kind): Schema {
   return files[kinds[kind].schema] as Schema;
 }
 
 const shared = common as unknown as Schema;
 
-/** The schemas of all records and of their shared parts, as a reader needs them: a stored record may have unknown fields. */
+/** Returns the schemas of all records and their shared parts, changed to allow unknown fields, which a stored record may have. */
 export function openSchemas(): (Schema & { $id: string; $schema: string })[] {
   const text = JSON.stringify([shared, ...Object.values(files)]);
   return JSON.parse(text, (name, value: unknown) => (name === 'additionalProperties' && value === false ? undefined : value));

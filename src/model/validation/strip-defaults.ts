@@ -7,7 +7,7 @@ import { resolveSchema, type Schema, schemaOf } from './schema.ts';
 /** Empty is not absent in these: `backup: {}` turns backups on, and its `dump: []` turns the default dump off. */
 const literalFields: ReadonlySet<string> = new Set(['backup']);
 
-/** The record without optional fields that have their default value or are an empty list or object. */
+/** Returns the record without optional fields that have their default value or are an empty list or object. */
 export function withoutDefaults(kind: Kind, record: AnyRecord): unknown {
   return strip(schemaOf(kind), record);
 }

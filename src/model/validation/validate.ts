@@ -73,12 +73,12 @@ function sizeOf(value: unknown): number | undefined {
   }
 }
 
-/** The text of a record in the store. Keys are sorted, so that equal records have equal text. */
+/** Encodes a record for the store. Keys are sorted, so that equal records have equal text. */
 export function encodeRecord(record: AnyRecord): string {
   return canonicalJson('managed' in record && 'spec_id' in record ? storedAssignment(record) : record);
 }
 
-/** Omits the `run` that the assignment's run spec has. If it was changed, the assignment no longer names that run spec. */
+/** Returns an assignment as it is stored: without `run` if its run spec has the same one, and else without `spec_id`. */
 function storedAssignment(assignment: Assignment): Assignment {
   const { run, spec_id: id, ...rest } = assignment;
   if (!run) return assignment;

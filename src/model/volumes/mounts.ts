@@ -1,12 +1,12 @@
 // Sorts the volumes of a run spec: which have data, which belong to one slot, and which services can share.
 import type * as t from '#model/core/generated.ts';
 
-/** Writable local volumes. Only one instance of a slot at a time may use one, and its data stays on one node. */
+/** Returns the writable local volumes. Only one instance of a slot at a time may use one, and its data stays on one node. */
 export function dataVolumes(run: Pick<t.Run, 'volumes'> | undefined): NonNullable<t.Run['volumes']> {
   return (run?.volumes ?? []).filter((volume) => !volume.read_only && volume.local !== false);
 }
 
-/** Whether replicas write to a volume of the same name, which only those on one machine share. */
+/** Checks whether replicas write to a volume of the same name, which only those on one machine share. */
 export function hasCommonVolume(run: Pick<t.Run, 'volumes'> | undefined): boolean {
   return dataVolumes(run).some(({ per_slot: isOwn }) => !isOwn);
 }
@@ -14,29 +14,29 @@ export function hasCommonVolume(run: Pick<t.Run, 'volumes'> | undefined): boolea
 /** The end of the name of a volume that belongs to one slot. */
 export const slotSuffix = /\.slot-\d+$/;
 
-/** The name that this slot has for a volume with `per_slot`. */
+/** Returns the name of a `per_slot` volume for one slot. */
 export function volumeOfSlot(source: string, slot = 0): string {
   return slot === 0 ? source : `${source}.slot-${slot}`;
 }
 
-/** A run spec whose volumes have the names that this slot uses. */
+/** Returns a run spec whose volumes have the names that this slot uses. */
 export function runOfSlot<R extends Pick<t.Run, 'volumes'> | undefined>(run: R, slot = 0): R {
   if (slot === 0 || !run?.volumes) return run;
   return { ...run, volumes: run.volumes.map((one) => (one.per_slot ? { ...one, source: volumeOfSlot(one.source, slot) } : one)) };
 }
 
-/** Whether each machine has this directory or socket for itself. Removable disks are mounted in /run/media, and users try projects below /tmp. */
+/** Checks whether a directory or socket is specific to each machine. Exceptions: disks in /run/media, and trial projects in /tmp. */
 export function isMachineFile(source: string): boolean {
   return /^\/((dev|proc|run(?!\/media(\/|$))|sys|tmp(?!\/[^.])|var\/run)(\/|$)|$)|\.sock$/.test(source);
 }
 
-/** Names and paths of the volumes through which services can share data on a node. */
+/** Returns the names and paths of the volumes through which services can share data on a node. */
 export function shareableVolumes(run: Pick<t.Run, 'volumes'> | undefined): string[] {
   const local = (run?.volumes ?? []).filter((volume) => volume.local !== false && !isMachineFile(volume.source));
   return [...new Set(local.map(({ source }) => source))];
 }
 
-/** What is on the node itself: all but paths that all nodes see. Without a driver for that, the engine creates named volumes on the node. */
+/** Returns the volumes on the node itself: all but shared paths. Without a volume driver, the engine creates named volumes on the node. */
 export function mountedVolumes(run: Pick<t.Run, 'volumes'> | undefined): string[] {
   const here = (run?.volumes ?? []).filter(({ local, source }) => local !== false || !source.startsWith('/'));
   return [...new Set(here.map(({ source }) => source))];

@@ -6,34 +6,34 @@ import type { Run } from '#model/core/generated.ts';
 import { isRuntimePath, normalizePath } from '#model/core/path.ts';
 import { timestamp } from '#model/core/time.ts';
 
-/** The name for slot 0. */
+/** Returns the name of the anonymous volume that slot 0 mounts at `target`. */
 export function volumeAt(prefix: string, target: string): string {
   const path = normalizePath(target);
   const words = path.slice(1).replaceAll(/[^a-zA-Z0-9_-]+/g, '_');
   return `${prefix}.at.${words.slice(0, 80)}_${sha256Hex(path).slice(0, 8)}`;
 }
 
-/** Undefined for any other name. */
+/** Returns the prefix in a name from `volumeAt`; undefined for any other name. */
 export function volumePrefixOf(name: string): string | undefined {
   return /^([\w-]+)\.at\./.exec(name)?.[1];
 }
 
 export const outdatedSuffix = /\.outdated-\d{8}T\d+Z$/;
 
-/** The name or path of a copy that was set aside, because new data took its name. */
+/** Returns the name or path of a copy that was set aside, because new data took its name. */
 export function outdatedName(source: string, nowMs: number): string {
   const time = timestamp(nowMs).replaceAll(/[-:.]/g, '');
   return `${source.startsWith('/') ? source : source.slice(0, 220)}.outdated-${time}`;
 }
 
-/** Whether a volume belongs to the `image_volumes` of a slot. */
+/** Checks whether a volume belongs to the `image_volumes` of a slot. */
 export function isImageVolume(name: string, { run, slot = 0 }: { run?: Pick<Run, 'image_volumes'> | undefined; slot?: number }): boolean {
   const prefix = run?.image_volumes;
   if (outdatedSuffix.test(name)) return false;
   return prefix !== undefined && volumePrefixOf(name) === prefix && (slotSuffix.exec(name)?.[0] ?? '.slot-0') === `.slot-${slot}`;
 }
 
-/** The paths that an image declares, and at which nothing is mounted. */
+/** Returns the paths that an image declares, and at which nothing is mounted. */
 export function unmountedPaths(declared: readonly string[], mounted: readonly string[]): string[] {
   const targets = mounted.map(normalizePath);
   return [...new Set(declared.map(normalizePath))].filter((path) => !targets.includes(path) && !isRuntimePath(path));

@@ -37,14 +37,14 @@ export interface StoreRole {
 /** RFC 5280, ub-common-name. */
 const longestName = 64;
 
-/** The etcd user of a client. etcd reads it from the common name of the client's certificate. */
+/** Returns the etcd user of a client. etcd reads it from the common name of the client's certificate. */
 export function storeUser(clusterId: string, client: StoreClient): string {
   const name = 'name' in client && client.name !== undefined ? `-${client.name}` : '';
   const user = `${client.kind}${name}@${clusterId}`;
   return user.length <= longestName ? user : `${client.kind}-${sha256Hex(user).slice(0, 40)}`;
 }
 
-/** Whether a name from `storeUser` is that of a node. */
+/** Checks whether a name from `storeUser` is that of a node. */
 export function isNodeUser(user: string): boolean {
   return user.startsWith('node-');
 }
@@ -55,7 +55,7 @@ export const rootRole = 'root';
 const read = (prefix: string): StoreRight => ({ prefix, write: false });
 const write = (prefix: string): StoreRight => ({ prefix, write: true });
 
-/** The roles that a client of the store needs, each with its key ranges. */
+/** Returns the roles that a client of the store needs, each with its key ranges. */
 export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] {
   const role = (name: string) => `${rolePrefix(clusterId)}${name}`;
   switch (client.kind) {
@@ -122,22 +122,22 @@ export function rolesFor(clusterId: string, client: StoreClient): StoreRole[] {
   return client.kind === 'operator' ? rolesOfPerson(clusterId, 'admin') : storeRoles(clusterId, client);
 }
 
-/** The role of a person, by the names of the user's roles in etcd; undefined if the user is no person of this cluster. */
+/** Returns a user's role in the cluster, from its roles in etcd; undefined if it is not a user of this cluster. */
 export function personRoleOf(clusterId: string, roles: readonly string[]): DirectRole | undefined {
   return directRoles.findLast((person) => rolesOfPerson(clusterId, person).every(({ name }) => roles.includes(name)));
 }
 
-/** Whether one of the roles may read or write a key. */
+/** Checks whether one of the roles may read or write a key. */
 export function isAllowed(roles: readonly StoreRole[], key: string, toWrite: boolean): boolean {
   return roles.some(({ rights }) => rights.some((right) => covers(right.prefix, key) && (right.write || !toWrite)));
 }
 
-/** All clients with rights in a cluster of these nodes. Other people keep their roles. */
+/** Lists the store's clients for a cluster with these nodes. Other users keep their roles. */
 export function clientsOf(nodes: readonly NodeClient[]): StoreClient[] {
   return [{ kind: 'controller' }, { kind: 'operator' }, { kind: 'mesh' }, ...nodes];
 }
 
-/** The node that a role belongs to; undefined if it is not a node's own role in this cluster. */
+/** Returns the node that a role belongs to; undefined if it is not a node's own role in this cluster. */
 export function nodeOfRole(clusterId: string, role: string): string | undefined {
   const prefix = ownRolePrefix(clusterId);
   return role.startsWith(prefix) ? role.slice(prefix.length) : undefined;

@@ -68,7 +68,7 @@ export interface AccessFacts {
 
 const noFacts: AccessFacts = { clusterId: '', owners: new Owners() };
 
-/** Why the person may not make the request; undefined if it is allowed. */
+/** Returns why the user may not make the request; undefined if it is allowed. */
 export function whyForbidden(person: Person, request: Request, facts: AccessFacts = noFacts): string | undefined {
   switch (request.type) {
     case 'operation': {
@@ -94,7 +94,7 @@ export function whyForbidden(person: Person, request: Request, facts: AccessFact
   }
 }
 
-/** An operator deletes these with the node. */
+/** Checks whether a key range lies within one node's reports, which an operator deletes with the node. */
 function isInReportsOfNode({ end, key }: { key: string; end: string }, { clusterId }: AccessFacts): boolean {
   const [nodeId = ''] = key.slice(reportsPrefix(clusterId).length).split('/');
   const prefix = reportsPrefix(clusterId, nodeId);
@@ -112,7 +112,7 @@ function lackOf(person: Person, needed: PersonRole, stack?: string): string | un
   return `this needs the role ${needed}${where}, and you have ${roleIn(person, stack) ?? 'none'}`;
 }
 
-/** The stacks in which the person has at least this role. */
+/** Returns the scope of the stacks in which the user has at least this role. */
 export function scopeOf(person: Person, role: PersonRole, { owners }: AccessFacts): StackScope {
   return new StackScope(stacksWith(person, role), owners);
 }

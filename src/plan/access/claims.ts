@@ -1,4 +1,4 @@
-// What a service takes that another stack could need too: host names, ports of machines, volumes, networks, and names on a network. Pure.
+// Lists a service's claims, which another stack could need too: host names, machine ports, volumes, networks, and names on a network. Pure.
 import { hostPortsOf } from '#model/network/ports.ts';
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import { slotSuffix } from '#model/volumes/mounts.ts';
@@ -44,7 +44,7 @@ function volumeClaims({ run: { image_volumes: prefix, volumes = [] } = {} }: Ser
   ];
 }
 
-/** The volumes of all slots are one claim, and so are those with one prefix. */
+/** Returns the claim on a volume. The volumes of all slots share one claim, and so do those with the same prefix. */
 export function volumeClaim(source: string): Claim {
   const prefix = volumePrefixOf(source);
   return { type: 'volume', value: prefix === undefined ? source.replace(slotSuffix, '') : `${prefix}.at.*` };
@@ -59,19 +59,19 @@ function networkClaims(service: Service): Claim[] {
   ]);
 }
 
-/** The stack that a volume or a network is named after, as Docker Compose does it. The name of a stack has no underscore. */
+/** Returns the stack that a volume or a network is named after, as Docker Compose does it. The name of a stack has no underscore. */
 export function stackInName(name: string): string | undefined {
   return /^([a-z0-9-]+)_/.exec(name)?.[1];
 }
 
-/** Whether a stack with the first claim gains nothing by the second. */
+/** Checks whether the claim `held` already gives a stack everything that `asked` would. */
 export function includesClaim(held: Claim, asked: Claim): boolean {
   return (
     held.type === asked.type && held.value === asked.value && held.network === asked.network && (!held.isReadOnly || !!asked.isReadOnly)
   );
 }
 
-/** Whether two stacks with these claims would share something. */
+/** Checks whether two stacks with these claims would share something. */
 export function isRival(a: Claim, b: Claim): boolean {
   if (a.type !== b.type || a.network !== b.network) return false;
   return a.value === b.value || (a.type === 'host name' && (wildcardOf(a.value) === b.value || wildcardOf(b.value) === a.value));

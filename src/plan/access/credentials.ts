@@ -21,23 +21,23 @@ export const credentialRules = {
   passkey: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: 16 },
 } as const satisfies Record<CredentialType, object>;
 
-/** The prefix lets scanners find a leaked secret. */
+/** Formats the secret of a credential. Its prefix lets scanners find a leaked secret. */
 export function formatSecret({ id, type }: Pick<Credential, 'type' | 'id'>, random: string): string {
   return `photoncloud_${type}_${id}_${random}`;
 }
 
-/** Undefined if the text is not from `formatSecret`. */
+/** Parses the type and id in a text from `formatSecret`; undefined for any other text. */
 export function parseSecret(text: string): Pick<Credential, 'type' | 'id'> | undefined {
   const [, type, id] = /^photoncloud_(token|session|link)_([0-9a-f]{16})_[0-9a-f]{64}$/.exec(text) ?? [];
   return id === undefined ? undefined : { type: type as CredentialType, id };
 }
 
-/** Whether `own` allows everything that `asked` does. */
+/** Checks whether `own` allows everything that `asked` does. */
 export function includesRoles(own: readonly RoleBinding[], asked: readonly RoleBinding[]): boolean {
   return asked.every(({ role, stack }) => hasRole({ name: '', roles: own }, role, stack));
 }
 
-/** For people: `deployer of shop, viewer`. */
+/** Formats roles for users: `deployer of shop, viewer`. */
 export function describeRoles(roles: readonly RoleBinding[]): string {
   return roles.map(({ role, stack }) => (stack === undefined ? role : `${role} of ${stack}`)).join(', ');
 }
@@ -46,7 +46,7 @@ export function rolesOfGroups({ roles }: OidcSettings, groups: readonly string[]
   return roles.filter(({ group }) => groups.includes(group)).map(({ role, stack }) => ({ role, ...(stack !== undefined && { stack }) }));
 }
 
-/** The source of sessions from a provider. The same group at another provider has other members. */
+/** Returns the source id of sessions from an OIDC provider. It differs by provider, because the same group has other members there. */
 export function oidcSource({ client_id: client, groups_claim: claim = 'groups', issuer }: OidcSettings): string {
   return `oidc/${sha256Hex(JSON.stringify([issuer, client, claim])).slice(0, 16)}`;
 }
@@ -56,25 +56,25 @@ export function holderOfCertificate(client: ClientCertificate, type: 'certificat
   return { user, roles: [{ role }], sources: [`${type}/${fingerprint}`], root_expires_at: end };
 }
 
-/** A link is spent by its use, so its session does not depend on it. */
+/** Returns the user and the roles of a credential. A link works only once, so its session does not depend on it. */
 export function holderOf({ expires_at, groups, id, roles, root_expires_at, sources, type, user }: Credential): Holder {
   const end = type === 'token' ? expires_at : root_expires_at;
   const own = type === 'link' ? [] : [`${type}/${id}`];
   return { user, roles, sources: [...sources, ...own], ...(groups && { groups }), ...(end !== undefined && { root_expires_at: end }) };
 }
 
-/** What a passkey inherits: it outlives the session that adds it. Undefined after OIDC: only the provider knows that a person has left. */
+/** Returns the holder for a new passkey, which outlives its session. Undefined after OIDC: only the provider knows that a user has left. */
 export function holderForPasskey(holder: Holder): Holder | undefined {
   if (holder.sources.some((source) => source.startsWith('oidc/'))) return undefined;
   return { ...holder, sources: holder.sources.filter((source) => !/^(session|passkey)\//.test(source)) };
 }
 
-/** Whether a person may create and end credentials with these roles. */
+/** Checks whether a user may create and revoke credentials with these roles. */
 export function manages(holder: Holder, roles: readonly RoleBinding[]): boolean {
   return includesRoles(holder.roles, [{ role: 'operator' }, ...roles]);
 }
 
-/** Why a person may not create a token with these roles; undefined if the person may. */
+/** Returns why a user may not create a token with these roles; undefined if it is allowed. */
 export function tokenRefusal(holder: Holder, roles: readonly RoleBinding[]): string | undefined {
   const needed = roles.some(({ role }) => role === 'admin') ? 'admin' : 'operator';
   if (!manages(holder, roles)) return `this token needs the role ${needed} for the cluster, and you are ${describeRoles(holder.roles)}`;
@@ -102,7 +102,7 @@ export interface SourceRecords {
   oidc?: OidcSettings | undefined;
 }
 
-/** Whether a source of the credential still exists, with all its roles. */
+/** Checks whether a source of the credential still exists, with all its roles. */
 export function isBackedBy({ groups = [], roles }: Credential, source: string, records: SourceRecords, nowMs: number): boolean {
   const { certificate, credential, oidc, revocation } = records;
   if (revocation === 'invalid') return false;
@@ -112,7 +112,7 @@ export function isBackedBy({ groups = [], roles }: Credential, source: string, r
   return credential !== undefined && !isExpired(credential, nowMs);
 }
 
-/** The credentials of the same type to delete with a new one; a text if there is no room. A session displaces its person's oldest. */
+/** Returns the credentials to delete to make room for a new one, or a refusal as text. A session displaces its user's oldest. */
 export function makeRoom(existing: readonly Credential[], { type, user }: Credential, nowMs: number): Credential[] | string {
   const { most, mostOfPerson } = credentialRules[type];
   const valid = existing.filter((one) => !isExpired(one, nowMs));

@@ -9,13 +9,14 @@ export interface StoreFacts {
 }
 
 /**
- * Whether the store is photoncloud-chainfire. It also reports an etcd version, for compatibility, but unlike etcd it has no peer address.
+ * Checks whether the store is photoncloud-chainfire. It also reports an etcd version, for compatibility, but unlike etcd it has no peer
+ * address.
  */
 export function isEmbedded({ peerUrls }: Pick<StoreFacts, 'peerUrls'>): boolean {
   return peerUrls.length === 0;
 }
 
-/** The name of the store's program, for messages. */
+/** Returns the name of the store's daemon, for messages. */
 export function nameOfStore(facts: Pick<StoreFacts, 'peerUrls'>): string {
   return isEmbedded(facts) ? 'photoncloud-chainfire' : 'etcd';
 }
@@ -100,7 +101,7 @@ const always: readonly StoreLimit[] = [
 /** Limits that no other version or setting removes. */
 export const unavoidable: ReadonlySet<string> = new Set(always.map(({ id }) => id));
 
-/** The limits of this store, most severe first. */
+/** Returns the limits of this store, most severe first. */
 export function storeLimits({ version, peerUrls }: StoreFacts): StoreLimit[] {
   if (isEmbedded({ peerUrls })) return always.filter(({ id }) => !ofEtcdOnly.has(id));
   const found = flaws.filter(({ mended }) => !isMended(version, mended));
@@ -115,7 +116,7 @@ const openPeers: StoreLimit = {
   next: 'Restrict the peer ports to the members, or use TLS: --peer-cert-file, --peer-key-file, --peer-trusted-ca-file, --peer-client-cert-auth',
 };
 
-/** An unreadable version is not etcd's, and counts as fixed. */
+/** Checks whether an etcd version has the fix for a flaw. An unreadable version is not etcd's, and counts as fixed. */
 function isMended(version: string, mended: Flaw['mended']): boolean {
   const [, major, minor, patch] = /^v?(\d+)\.(\d+)\.(\d+)/.exec(version) ?? [];
   if (major === undefined) return true;

@@ -17,7 +17,7 @@ export function groupsClaimOf({ groups_claim: claim = 'groups' }: OidcSettings):
   return claim;
 }
 
-/** `signed`: the ID token. `info`: the user info. */
+/** Maps OIDC claims to a user with roles, or to a refusal. `signed`: the ID token. `info`: the user info. */
 export function admitClaims(settings: OidcSettings, signed: Claims & { sub: string }, info: Claims): Holder | RefusedClaims {
   // At some providers people choose their own address.
   const email = [signed, info].find((one) => one['email_verified'] === true && typeof one['email'] === 'string')?.['email'];

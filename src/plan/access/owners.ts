@@ -1,4 +1,4 @@
-// Knows to which stack a service belongs, and what the stacks have. Pure.
+// Finds the stack that owns a service, and the resources that each stack has. Pure.
 // Guarantees: a name without a service belongs to the longest known stack with which it begins. A stack stays known, and a deleted service
 // stays with its stack, as long as this object lives.
 import type { ParsedEntry } from '#model/store/entry.ts';
@@ -57,7 +57,7 @@ export class Owners {
     if (service.stack !== this.#longestStack(name, [])) this.#previous.set(name, service.stack);
   }
 
-  /** Undefined for a service without a stack. `stacks`: those that may have no record yet. */
+  /** Returns the stack that owns a service name; undefined if none does. `stacks`: stacks that may have no record yet. */
   stackOf(name: string, stacks: readonly string[]): string | undefined {
     const service = this.services.get(name);
     if (service) return service.stack;

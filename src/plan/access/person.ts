@@ -16,18 +16,18 @@ export interface Person {
   roles: readonly RoleBinding[];
 }
 
-/** The highest role that holds for this stack; without one, for the whole cluster. */
+/** Returns the user's highest role in a stack or, without a stack, in the whole cluster. */
 export function roleIn({ roles }: Person, stack?: string): PersonRole | undefined {
   return personRoles.findLast((role) => roles.some((one) => one.role === role && (one.stack === undefined || one.stack === stack)));
 }
 
-/** Whether the person has at least this role for the stack; without one, for the whole cluster. */
+/** Checks whether the user has at least this role in a stack or, without a stack, in the whole cluster. */
 export function hasRole(person: Person, needed: PersonRole, stack?: string): boolean {
   const role = roleIn(person, stack);
   return role !== undefined && personRoles.indexOf(role) >= personRoles.indexOf(needed);
 }
 
-/** The stacks for which the person has a binding with at least this role. */
+/** Returns the stacks for which the user has a binding with at least this role. */
 export function stacksWith({ roles }: Person, needed: PersonRole): string[] {
   return roles.flatMap(({ role, stack }) => (stack !== undefined && personRoles.indexOf(role) >= personRoles.indexOf(needed) ? stack : []));
 }

@@ -145,7 +145,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   'secret-value': { toRead: 'operator' },
 };
 
-/** `subject`: such as `service/web`, `secret/shop/key`, or the SPIFFE id of a service. */
+/** Checks whether a subject belongs to the scope's stacks. Examples: `service/web`, `secret/shop/key`, a service's SPIFFE id. */
 function isAbout(scope: StackScope, subject: unknown): boolean {
   const [, kind = '', id] = /^(?:spiffe:\/\/photoncloud\/[^/]+\/)?([a-z-]+)\/([^/ ]+)/.exec(String(subject)) ?? [];
   if (kind === 'secret') return scope.hasStack(id) && String(subject).startsWith(`secret/${id}/`);
@@ -170,7 +170,7 @@ function isOwn(scope: StackScope): (one: { service: string }) => boolean {
   return ({ service }) => scope.hasService(service);
 }
 
-/** The id of a pushed image is enough to run it. */
+/** Hides the parts of a node's record that belong to other stacks, including images: the id of a pushed image is enough to run it. */
 function redactNode(scope: StackScope, node: t.Node): t.Node {
   const { images, local_names: names, reboot, streams, unrecorded_volumes: unrecorded, volumes } = node;
   const used = new Set(scope.services().map(({ run }) => run?.image));

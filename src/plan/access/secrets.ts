@@ -4,7 +4,7 @@ import { clusterScope, isAlertSecret, isOidcSecret, type SecretId } from '#model
 import { loginIn } from '#plan/secrets/logins.ts';
 import type { PersonRole } from '#plan/access/person.ts';
 
-/** Why the person may not read, compare or change a secret; undefined if that is allowed. */
+/** Returns why the user may not read, compare or change a secret; undefined if that is allowed. */
 export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isChange: boolean): string | undefined {
   if (isOidcSecret({ name, scope }))
     return role === 'admin' ? undefined : `the client secret for OIDC needs the role admin, and you have ${role}`;

@@ -1,4 +1,4 @@
-// What belongs to some stacks, and what a person with a role for them may add to them. Pure.
+// Decides which records belong to a set of stacks, and what a user with a role for them may add. Pure.
 // Guarantees: a stack keeps what an operator has given it, and takes nothing that another stack has. No refusal names another stack.
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
@@ -20,7 +20,7 @@ export class StackScope {
     return this.#stacks.includes(stack as string);
   }
 
-  /** Also for a name that no service has now. */
+  /** Checks whether a service name belongs to these stacks, even if no service has it now. */
   hasService(name: unknown): boolean {
     const isPossible = typeof name === 'string' && this.#stacks.some((stack) => name.startsWith(`${stack}-`));
     return isPossible && this.hasStack(this.#owners.stackOf(name, this.#stacks));
@@ -30,7 +30,7 @@ export class StackScope {
     return this.#owners.servicesOf(this.#stacks);
   }
 
-  /** Whether one of the services has this claim. */
+  /** Checks whether one of the services has this claim. */
   holds(claim: Claim): boolean {
     return this.services().some((service) => claimsOf(service).some((held) => includesClaim(held, claim)));
   }
@@ -39,14 +39,14 @@ export class StackScope {
     return this.#claimRefusal(volumeClaim(source)) === undefined;
   }
 
-  /** The services of other stacks on a network of these. */
+  /** Returns the services of other stacks that share a network with these stacks. */
   neighbours(): Service[] {
     const joined = new Set(this.services().flatMap(joinedNetworksOf));
     const isShared = (network: string): boolean => joined.has(network) || this.hasStack(stackInName(network));
     return [...this.#owners.services.values()].filter((one) => !this.hasStack(one.stack) && joinedNetworksOf(one).some(isShared));
   }
 
-  /** Why these stacks may not have the service; undefined if they may. `before`: as it is stored. */
+  /** Returns why these stacks may not have the service; undefined if they may. `before`: as it is stored. */
   serviceRefusal(service: Service, before: Service | undefined): string | undefined {
     const { name, run, stack } = service;
     if (!this.hasStack(stack)) return stack === undefined ? 'it has no stack' : `its stack is ${stack}`;
@@ -75,7 +75,10 @@ export class StackScope {
     return `the ${type} ${value}${network === undefined ? '' : ` on the network ${network}`} is in use outside its stack`;
   }
 
-  /** The target's stack decides about a call. That of the caller can only repeat a decision, or use a common network. */
+  /**
+   * Returns why these stacks may not write a policy. The target's stack decides about a call; the caller's stack can only repeat a
+   * decision, or use a common network.
+   */
   policyRefusal(policy: MTLSPolicy): string | undefined {
     const { access, source_service: source, stack, target_service: target } = policy;
     const isOfCaller = stack === this.#owners.stackOf(source, this.#stacks);
@@ -100,7 +103,7 @@ export class StackScope {
     return stacks.some((stack) => this.hasStack(stack));
   }
 
-  /** Whether these stacks may delete or replace a policy. */
+  /** Checks whether these stacks may delete or replace a policy. */
   hasPolicy(policy: MTLSPolicy): boolean {
     const { access, source_service: source, target_service: target } = policy;
     const isOwnLoss = (access === 'allow' && !hasMode(policy)) || !this.#owners.services.has(source);
@@ -112,7 +115,10 @@ export class StackScope {
     return id === policyIdOf(source, target) || this.hasService(id);
   }
 
-  /** Other services start on the node that has a record of their volumes, and deployments take their paths from `origins`. */
+  /**
+   * Returns why these stacks may not write a volume record. Other services start on the node that has a record of their volumes, and
+   * deployments take their paths from `origins`.
+   */
   volumeRefusal({ origins = {}, sources }: Volume, before: Volume | undefined): string | undefined {
     const foreign =
       sources.find((source) => !before?.sources.includes(source) && !this.hasVolume(source)) ??

@@ -54,7 +54,7 @@ export function stepsToGrant(clusterId: string, clients: readonly StoreClient[],
   return steps;
 }
 
-/** Revokes the previous role first, so that an interrupted change leaves no excess rights. */
+/** Plans the steps that give a user a role. The previous role is revoked first, so that an interruption leaves no excess rights. */
 function personSteps(clusterId: string, client: Extract<StoreClient, { kind: 'operator' }>, found: StoreUsers): StoreUserStep[] {
   const user = storeUser(clusterId, client);
   const has = found.users.get(user) ?? [];
@@ -70,7 +70,7 @@ export interface StorePerson {
   role: DirectRole;
 }
 
-/** The people of a cluster among the users of etcd. */
+/** Picks the users of this cluster, with their roles, from the users of etcd. */
 export function peopleIn(clusterId: string, users: StoreUsers['users']): StorePerson[] {
   return [...users].flatMap(([user, roles]) => {
     const role = personRoleOf(clusterId, roles);
@@ -110,7 +110,7 @@ export function stepsToRevoke(clusterId: string, clients: readonly StoreClient[]
   });
 }
 
-/** Nodes of this cluster that have a role in etcd. */
+/** Returns the nodes of this cluster that have a role in etcd. */
 export function nodesWithRoles(clusterId: string, roles: Iterable<string>): StoreClient[] {
   return [...roles].flatMap((role) => {
     const name = nodeOfRole(clusterId, role);

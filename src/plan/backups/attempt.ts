@@ -52,7 +52,7 @@ function write({ context, entry }: Attempt, reason: string, record: Backup | und
   planAction(context, 'backup_advance', entry.key, reason, [...(record ? [replace(entry, record)] : []), ...more]);
 }
 
-/** Tasks of jobs are never stopped, so the services run until those have ended. */
+/** Stops the consumers of the data, then orders the last pass. Job tasks are never stopped, so services run until those have ended. */
 function stopUsers(attempt: Attempt, order: Entry<VolumeOrder>): void {
   const { context, entry, running } = attempt;
   const { nowMs, tables } = context.snapshot;
@@ -117,8 +117,9 @@ function hasMoved({ saved_sources: saved }: Backup, { repository }: VolumeOrder)
 }
 
 /**
- * The record may be from a restored store, so the agent lists the repository. At a remote target that list removes nothing, and what it adds
- * is only found: a node can forge snapshots and their times. A backup that it lacks loses its check, as after a failed verification.
+ * Returns the snapshots to record after an attempt. The record may be from a restored store, so the agent lists the repository. At a remote
+ * target that list removes nothing, and what it adds is only found: a node can forge snapshots and their times. A backup that it lacks
+ * loses its check, as after a failed verification.
  */
 function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
   const [target, { nowMs }] = [order.repository?.target ?? '', context.snapshot];
@@ -152,13 +153,13 @@ function fail(attempt: Attempt, problem: string): void {
   end(attempt, isRefuted(attempt) ? withCheck(attempt, {}) : entry.record, { problem });
 }
 
-/** Whether a verification has found a fault of its backup. */
+/** Checks whether a verification has found a fault of its backup. */
 function isRefuted({ order, running }: Attempt): boolean {
   const status = order?.record.status;
   return running.task === 'verify' && status?.state === 'failed' && !status.inconclusive;
 }
 
-/** It is no failure: the attempt stays due, and its requests stay open. */
+/** Cancels an attempt without counting a failure: it stays due, and its requests stay open. */
 function cancel(attempt: Attempt, reason: string): void {
   const { running, ...record } = attempt.entry.record;
   if (running?.snapshot !== undefined) return end(attempt, record, { snapshot: running.snapshot });

@@ -5,7 +5,7 @@ import { requestBackup } from './requests.ts';
 import { coverageOf } from './settings.ts';
 import { dataOf } from './subject.ts';
 
-/** Requests the backup, and returns how far it is. */
+/** Requests the backup that precedes an update, and returns its progress. */
 export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revision, digest) => {
   const { tables } = context.snapshot;
   const { name } = service;

@@ -30,7 +30,7 @@ export function kindOfDirectory(names: readonly string[]): DatabaseKind | undefi
   return names.includes('mysql') && (names.includes('ibdata1') || names.includes('aria_log_control')) ? 'mysql' : undefined;
 }
 
-/** Whether a data directory has a file that only a running PostgreSQL or InnoDB keeps there. */
+/** Checks whether a data directory has a file that only a running PostgreSQL or InnoDB keeps there. */
 export const isInUse = (names: readonly string[]): boolean => names.includes('postmaster.pid') || names.includes('ibtmp1');
 
 function optionOf({ args = [], command = [] }: Run, names: RegExp, value: RegExp): string | undefined {
@@ -121,7 +121,7 @@ export function loadOf({ backup = {}, run }: OrderApp, kind: DatabaseKind | unde
 
 type AppFields = Pick<Assignment, 'image_digest' | 'resources' | 'revision' | 'run' | 'service' | 'slot' | 'stack'>;
 
-/** What an order needs of an assignment, or of a record like it. `backup`: the commands as a person wrote them. */
+/** Returns the app of an order, from an assignment or a similar record. `backup`: the commands as a user wrote them. */
 export function appOf(from: AppFields & Pick<OrderApp, 'backup'>): OrderApp {
   const { backup, image_digest, resources, revision, run = {}, service, slot = 0, stack } = from;
   const { after, before, dump, load } = backup ?? {};
@@ -129,7 +129,7 @@ export function appOf(from: AppFields & Pick<OrderApp, 'backup'>): OrderApp {
   return JSON.parse(JSON.stringify({ service, slot, stack, revision, run, image_digest, resources, backup: commands })) as OrderApp;
 }
 
-/** Whether an instance runs what an order names. Another revision of its slot may have a grant, whose access the order must not join. */
+/** Checks whether an instance runs the order's app. Another revision of its slot may have a grant, whose access the order must not get. */
 export function isSameApp(app: OrderApp, instance: AppFields): boolean {
   const { image_digest: digest, run = {}, service, slot = 0 } = instance;
   return service === app.service && slot === app.slot && digest === app.image_digest && sameJson(run, app.run);

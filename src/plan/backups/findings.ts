@@ -1,4 +1,4 @@
-// What people learn about backups: their ages, what is wrong with them, and their events. Pure.
+// Reports on backups for users: their ages, their problems, and their events. Pure.
 import type { Backup, BackupContent } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -53,7 +53,7 @@ export function joinWarnings(...warnings: (string | undefined)[]): string | unde
   return warnings.filter(Boolean).join('. ').slice(0, 1000) || undefined;
 }
 
-/** A failure counts as long as the controller plans another attempt. */
+/** Returns the reasons for a slot's failed or overdue backups. A failure counts as long as the controller plans another attempt. */
 export function backupFindings(record: Backup, nowMs: number): ExplainedReason[] {
   const slot = `${record.service}/${record.slot}`;
   const found = (['backup', 'verify'] as const).flatMap((task): ExplainedReason[] => {
@@ -68,7 +68,7 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
   return problem === undefined ? found : [...found, { ...explain('data_backup_warning', { slot, problem }), since }];
 }
 
-/** The event of an attempt that the action ends. `tables`: those that the action was planned with. */
+/** Returns the event for a backup attempt that the action ends. `tables`: the tables that the action was planned with. */
 export function backupEvents({ action, tables }: { action: ClusterAction; tables: ClusterTables }): EventNote[] {
   const after = action.writes.find(({ key }) => parseKey(tables.clusterId, key)?.kind === 'backup')?.record as Backup | undefined;
   const before = after && tables.backups.get(after.service)?.get(after.slot)?.record;

@@ -22,7 +22,7 @@ const periodOf: Record<keyof Keep, (atMs: number, index: number) => number | str
 /** Returns the number of days whose first backup a target keeps. */
 export const minRetentionDaysOf = ({ min_retention_days: days = 7 }: BackupTarget): number => days;
 
-/** The backups to delete after one more has been saved now. `snapshots`: of one target, newest first. `needed`: the time that a restore must reach. */
+/** Returns the backups to delete after a new one. `snapshots`: of one target, newest first. `needed`: the time a restore must reach. */
 export function surplusSnapshots(snapshots: readonly Snapshot[], retention: Retention, nowMs: number, needed?: string): Snapshot[] {
   const recorded = snapshots.filter((one) => one.found_at === undefined);
   const surplus = surplusByTime(recorded, retention, nowMs, needed);

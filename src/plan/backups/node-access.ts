@@ -2,7 +2,10 @@
 // Guarantees: no path leaves the repository. Only a backup adds files, and never a key, the configuration or a lock. Nothing is deleted.
 import type { VolumeOrder } from '#model/core/generated.ts';
 
-/** `ignore`: the request succeeds without an effect. A node's lock could block all later backups, and the planner already orders them. */
+/**
+ * Decides how a node's request to a repository is handled. `ignore`: it succeeds without an effect, because a node's lock could block all
+ * later backups, and the planner already orders them.
+ */
 export function accessOf(task: VolumeOrder['task'], method: string, path: string): 'read' | 'add' | 'ignore' | 'refuse' {
   const [isValid, folder, name] = /^\/(?:config|(data|index|keys|locks|snapshots)\/([0-9a-f]{64})?)$/.exec(path) ?? [];
   if (!isValid) return 'refuse';

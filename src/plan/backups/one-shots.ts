@@ -1,4 +1,4 @@
-// The containers in which dumps, loads and hooks run: the app's own, with another command. Pure.
+// Builds the containers in which dumps, loads and hooks run: the app's own, with another command. Pure.
 // Guarantees: such a container has no device, published port, namespace of the machine or further capability, except the app's network.
 // A load has no network, and can write to no volume of the app.
 import { capabilitiesOf, containerOptionsOf, dockerCapabilities, resolveRun } from '#model/apps/run.ts';
@@ -20,7 +20,7 @@ export interface OneShotPlace {
   secretsDirectory: string;
 }
 
-/** The app's container, without a network. */
+/** Returns the spec of the app's container, without a network. */
 export function appSpecOf(app: OrderApp, { clusterId, nodeId, orderId, secretsDirectory }: OneShotPlace): UnitSpec {
   const { image_digest: digest, resources = {}, revision = '', service, slot } = app;
   const run = resolveRun(app.run);
@@ -76,7 +76,7 @@ export function withDump(spec: UnitSpec, source: string, readOnly: boolean): Uni
   return { ...spec, volumes: [...spec.volumes, { source, target: dumpMount.directory, readOnly }] };
 }
 
-/** For a dump or a hook. `unit`: the running app, whose network it joins. */
+/** Returns the spec of a container that runs a dump or a hook. `unit`: the running app, whose network it joins. */
 export function besideApp(spec: UnitSpec, work: Work, app: OrderApp, described: Described, unit: Unit | undefined): UnitSpec {
   const alone = withWork(spec, work, described, described.volumes);
   if (!unit) return alone;
@@ -90,7 +90,7 @@ export function besideApp(spec: UnitSpec, work: Work, app: OrderApp, described: 
   };
 }
 
-/** For a load. `scratch`: by the source of a volume, the one that takes its place. */
+/** Returns the spec of a container that loads a dump. `scratch`: maps the source of a volume to the volume that replaces it. */
 export function forLoad(spec: UnitSpec, work: Work, described: Described, scratch: ReadonlyMap<string, string>): UnitSpec {
   const volumes = described.volumes.flatMap((volume) => {
     const { content: _content, isExternal: _external, ...plain } = volume;
@@ -113,7 +113,7 @@ export function forLoad(spec: UnitSpec, work: Work, described: Described, scratc
   };
 }
 
-/** Where a snapshot has a volume. The name has no character that a pattern of restic would read. */
+/** Returns the path of a volume in a snapshot. It has no character that is special in restic's patterns. */
 export function snapshotPathOf(source: string): string {
   const name = source.replaceAll(/[^\w.-]/gu, (sign) => `%${sign.codePointAt(0)?.toString(16)}`);
   return `/volumes/${name.length > 200 ? sha256Hex(source) : name}`;

@@ -55,7 +55,7 @@ export function planBackups(context: PlanContext): void {
   deleteStrayOrders(context);
 }
 
-/** The slots with data whose service has a schedule, backups or requests, by the key of their backups. */
+/** Returns the slots with data whose service has a schedule, backups or requests, by the key of their backups. */
 function subjectsOf(context: PlanContext): Map<string, Subject> {
   const { tables } = context.snapshot;
   const subjects = new Map<string, Subject>();
@@ -77,7 +77,7 @@ function subjectsOf(context: PlanContext): Map<string, Subject> {
   return subjects;
 }
 
-/** Scheduled attempts in one lane run one after another. A dump that hangs delays no other stack. */
+/** Returns the lane of a backup: its node and stack. Scheduled attempts of a lane run in turn, so a hung dump delays no other stack. */
 function laneOf({ node_id: node, stack = '' }: Backup): string {
   return `${node} ${stack}`;
 }
@@ -125,7 +125,7 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set
   planRecord(context, key, entry, { ...record, ...(obstacle !== undefined && { obstacle }) });
 }
 
-/** The record of a slot, with the times of its schedules. */
+/** Returns the record of a slot, with the times of its schedules. */
 function plannedRecord(context: PlanContext, { service, settings, volume }: Subject, before: Backup | undefined): Backup {
   const { nowMs, tables } = context.snapshot;
   const ids = { service: service.name, slot: volume.slot, ...(service.stack !== undefined && { stack: service.stack }) };
@@ -154,7 +154,10 @@ function plannedRecord(context: PlanContext, { service, settings, volume }: Subj
   return { ...record, ...(due !== undefined && { due_at: due }), ...(verifyDue !== undefined && { verify_due_at: verifyDue }) };
 }
 
-/** As after `db upgrade`. Only the volumes of the instance count, because the next backup saves no others. */
+/**
+ * Checks whether a slot has a volume that no backup has saved, as after `db upgrade`. Only the instance's volumes count, because the next
+ * backup saves no others.
+ */
 function hasUnsavedVolume(context: PlanContext, subject: Omit<Subject, 'settings'>, { saved_sources: saved }: Backup): boolean {
   const assignment = saved && assignmentOf(context, subject.volume);
   return !!assignment && sourcesOf(context.snapshot.tables, subject, assignment).some((source) => !saved.includes(source));
@@ -163,7 +166,7 @@ function hasUnsavedVolume(context: PlanContext, subject: Omit<Subject, 'settings
 /** A calendar takes a tenth of a millisecond, and each plan asks it for each slot. */
 const nextRuns = new WeakMap<Backup, Map<string, string>>();
 
-/** The time of a schedule that follows the last success. Only a record that was written by hand has an invalid one, which counts as daily. */
+/** Returns the first scheduled time after the last success. An invalid schedule, which only a handwritten record has, counts as daily. */
 function nextRun({ snapshot }: PlanContext, record: Backup | undefined, schedule: Schedule, last: string | undefined): string | undefined {
   const lastMs = parseTimestamp(last ?? '');
   if (!record || lastMs === undefined) return undefined;
@@ -173,7 +176,7 @@ function nextRun({ snapshot }: PlanContext, record: Backup | undefined, schedule
   return next;
 }
 
-/** After a failure, the pause doubles from a minute to an hour. */
+/** Returns when the next attempt is due. After each failure, the pause doubles, from a minute to an hour. */
 export function nextAttemptMs(record: Backup, task: Task): number | undefined {
   const dueMs = parseTimestamp((task === 'backup' ? record.due_at : record.verify_due_at) ?? '');
   const { ended_at: endedAt = '', failures } = record[task] ?? {};
@@ -266,7 +269,7 @@ function planStart(
   planAction(context, 'backup_start', key, `${requests.length > 0 ? 'on request' : 'it is due'}: ${what}`, writes, [guard]);
 }
 
-/** Those of records that an operator has deleted. */
+/** Deletes the orders of backup records that an operator has deleted. */
 function deleteStrayOrders(context: PlanContext): void {
   const { backups, invalid, orders } = context.snapshot.tables;
   for (const entry of entriesOf(orders).sort(byKey)) {

@@ -3,7 +3,7 @@
 import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
 import { scopeOf } from '#model/secrets/secrets.ts';
 
-/** Decided once, for the record of the slot. */
+/** Returns the path of a slot's repository. It is computed once, and then kept in the slot's record. */
 export function repositoryPathOf(meta: ClusterMeta, { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>): string {
   return `${folderOf(meta)}/${scopeOf(stack)}/${service}/${slot}`;
 }
@@ -20,7 +20,7 @@ export function repositoryOf({ repository }: Pick<Backup, 'repository'>, { name,
 /** Returns whether only the controllers reach a target. Nodes write to a directory themselves. */
 export const isRemote = ({ storage }: Pick<BackupTarget, 'storage'>): boolean => storage.type !== 'directory';
 
-/** For `restic --repo`. */
+/** Returns the location of a repository for `restic --repo`. */
 export function resticLocation({ path, storage: { location, type } }: BackupRepository): string {
   // After a single slash, restic takes the path of an SFTP server as relative to the user's home.
   const base = type === 'sftp' ? location.replace(/^sftp:\/\/[^/]+/, '$&/') : location;

@@ -1,4 +1,4 @@
-// Requests for a backup or a verification now. Pure.
+// Plans the requests for an immediate backup or verification, and records their results. Pure.
 // Guarantees: a request is answered only by an attempt that started after it, and ends when each of its slots has a result.
 import type { BackupRequest, Volume } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -17,7 +17,7 @@ export interface RequestResult {
 
 const kept = { requests: 10, withoutServiceMs: 3_600_000 };
 
-/** The request with this id; if there is none, it plans one. With `ended_at`, it has succeeded unless a result has a problem. */
+/** Returns the request with this id, or plans it if there is none. With `ended_at`, it has succeeded unless a result has a problem. */
 export function requestBackup(context: PlanContext, service: string, id: string, reason: string): BackupRequest | undefined {
   const { nowMs, tables } = context.snapshot;
   const found = tables.backupRequests.get(service)?.get(id)?.record;
@@ -34,13 +34,13 @@ function lacksResult({ ended_at: endedAt, results = [], slot: only }: BackupRequ
   return endedAt === undefined && (only ?? slot) === slot && !results.some((one) => one.slot === slot);
 }
 
-/** The oldest first. */
+/** Returns the requests that still lack this slot's result, oldest first. */
 export function openRequests({ backupRequests }: ClusterTables, { service, slot }: Slot): BackupRequest[] {
   const all = [...(backupRequests.get(service)?.values() ?? [])].map(({ record }) => record);
   return all.filter((one) => lacksResult(one, slot)).sort(isOlder);
 }
 
-/** Undefined if another slot writes one of the requests in this plan. */
+/** Returns the writes that add a slot's result to requests; undefined if another slot writes one of them in this plan. */
 export function resultWrites(
   context: PlanContext,
   { service, slot }: Slot,

@@ -101,7 +101,7 @@ export function isSingleFile(source: string, run: Service['run']): boolean {
   return source.startsWith('/') && dataVolumes(run).some((one) => one.source === source && one.file);
 }
 
-/** Whether the scheduled backups of a service restore files that were copied while they changed, unless the agent finds a database in them. */
+/** Checks whether scheduled backups copy a service's files while they change (unless the agent finds a database in them). */
 export function copiesChangingFiles(service: Service, tables: SettingsTables): boolean {
   const { backup, kind, run } = service;
   const { schedule, stops } = backupSettingsOf(service, tables);

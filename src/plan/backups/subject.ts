@@ -1,4 +1,4 @@
-// The data of a slot, and whether an agent can work on it now. Pure.
+// Finds the data of a slot, and decides whether an agent can back it up or verify it now. Pure.
 // Guarantees: an order names only volumes that the slot's app uses, and only commands that its grant covers.
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
@@ -39,7 +39,7 @@ export interface Approach {
   revision?: string | undefined;
 }
 
-/** The volumes of a record that a service still uses. Those of previous revisions may lack a grant. */
+/** Returns the volumes of a record that a service still uses. Those of previous revisions may lack a grant. */
 export function usedSourcesOf({ slot, sources }: Volume, { run }: Pick<Service, 'run'>): string[] {
   const used = dataVolumes(runOfSlot(run, Number(slot))).map(({ source }) => source);
   return sources.filter((source) => used.includes(source) || isImageVolume(source, { run, slot: Number(slot) }));
@@ -70,7 +70,7 @@ export function assignmentOf(
   return own.sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1))[0];
 }
 
-/** A pending move may wait for ever, and must not keep backups from running. */
+/** Checks whether a move of the slot is under way. A pending move does not count: it may wait forever, and must not block backups. */
 export function isMoving({ snapshot }: PlanContext, { service, slot }: Pick<Volume, 'service' | 'slot'>): boolean {
   return [...snapshot.tables.moves.values()].some(
     ({ record: { phase = 'pending', ...move } }) =>
@@ -79,7 +79,7 @@ export function isMoving({ snapshot }: PlanContext, { service, slot }: Pick<Volu
   );
 }
 
-/** The load of a dump reads it. If a granted revision wrote it, a deployer must not replace that revision with a confined one to read it. */
+/** Returns why a dump may not be loaded: a deployer must not use a confined revision to read what a revision with a grant wrote. */
 export function whyNotLoaded(
   { snapshot: { tables } }: PlanContext,
   { revision, run, service }: Pick<OrderApp, 'run' | 'service'> & Pick<Approach, 'revision'>,
@@ -110,7 +110,7 @@ export function approachOf(context: PlanContext, subject: Subject, task: 'backup
   return { app: appOf(assignment), content: isDump ? 'dump' : 'files', stops: settings.stops && !isDump, revision: assignment.revision };
 }
 
-/** The files of a stopped app are consistent, and need neither a dump nor hooks. */
+/** Plans the backup of a slot without a running instance: its files are consistent, and need neither a dump nor hooks. */
 function withoutInstance(context: PlanContext, { service, settings, volume }: Subject, task: 'backup' | 'verify'): Approach | Obstacle {
   const { revisions, statuses } = context.snapshot.tables;
   const [{ name, stack }, slot] = [service, Number(volume.slot)];

@@ -1,4 +1,4 @@
-// Reads what a person says about a new target of backups. Pure.
+// Parses a user's input for a new backup target. Pure.
 // Guarantees: no error repeats a key, or a location that may contain one.
 import type { TargetKeys } from '#model/backups/backups.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -24,7 +24,7 @@ const forms: Record<BackupStorage['type'], RegExp> = {
   directory: /^\/./,
 };
 
-/** Throws `invalid_argument`. The schema checks the characters. */
+/** Parses the location and options of a new backup target. Throws `invalid_argument`; the schema checks the characters. */
 export function storageOf({ hostKey, location: given, region }: NewStorage): BackupStorage {
   const location = given.replace(/^s3:(?=http)/, '').replace(/(?<!\/)\/+$/, '');
   const type = (['s3', 'sftp', 'directory'] as const).find((one) => forms[one].test(location));
@@ -47,7 +47,7 @@ export function storageOf({ hostKey, location: given, region }: NewStorage): Bac
 /** The beginning of a key of OpenSSH whose cipher is `none`. */
 const withoutCipher = 'b3BlbnNzaC1rZXktdjEAAAAABG5vbmU';
 
-/** Throws `invalid_argument`. */
+/** Returns the access keys of a new backup target. Throws `invalid_argument` if they are missing or malformed. */
 export function keysOf(type: BackupStorage['type'], { accessKeyId = '', privateKey = '', secretAccessKey = '' }: NewStorage): TargetKeys {
   if (type === 'directory') return {};
   if (type === 's3') {

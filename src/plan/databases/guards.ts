@@ -13,18 +13,18 @@ export interface Objection {
   next: string;
 }
 
-/** The job of a `run` inherits the marker. */
+/** Checks whether a service is a database server. A job is none, although the job of a `run` inherits the marker. */
 const isServer = ({ kind, metadata }: Service): boolean => kind !== 'job' && metadata?.[marker] === 'server';
 
-/** Ignores `stopped`, because a start is not checked again. */
+/** Returns how many instances a service can have. Ignores `stopped`, because a start is not checked again. */
 const mostInstances = (service: Service | undefined): number => (service?.mode === 'global' ? Infinity : (service?.replicas ?? 1));
 
-/** Whether the change adds instances beyond the first. */
+/** Checks whether the change adds instances beyond the first. */
 export function scalesOut(before: Service | undefined, after: Service): boolean {
   return after.kind !== 'job' && mostInstances(after) > Math.max(1, mostInstances(before));
 }
 
-/** Whether the change adds instances to a server of `db create`. */
+/** Checks whether the change adds instances to a server of `db create`. */
 export function scalesServer(before: Service | undefined, after: Service): boolean {
   return isServer(after) && scalesOut(before, after);
 }
@@ -111,7 +111,7 @@ export function checkRenames(stored: readonly Service[], desired: readonly Servi
   return found;
 }
 
-/** Whether a database loses its last consumer, or the service that it is named after, and gains none. */
+/** Checks whether a database loses its last consumer, or the service that it is named after, and gains none. */
 function isLeft(database: Database, stored: readonly Service[], desired: readonly Service[]): boolean {
   const consumers = (services: readonly Service[]): string[] => services.filter((one) => asksFor(one, database)).map(({ name }) => name);
   const [before, after] = [consumers(stored), consumers(desired)];

@@ -6,7 +6,7 @@ import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addres
 import { holdsDatabase } from '#plan/volumes/databases.ts';
 import { isOfDatabase } from './records.ts';
 
-/** The tag of a service; undefined if its image is a digest or an id, or one that only the machines have. */
+/** Returns the tag of a service; undefined if its image is a digest or an id, or one that only the machines have. */
 export function registryTagOf(service: Service): string | undefined {
   const image = service.run?.image;
   // The jobs of a managed database follow its server, and other commands write them too.
@@ -15,7 +15,7 @@ export function registryTagOf(service: Service): string | undefined {
   return isLoopbackRegistry(host) && loopbackPortOf(host) === undefined ? undefined : image;
 }
 
-/** The service, pinned to this digest of its tag; without one, unpinned. */
+/** Returns the service pinned to this digest of its tag, or unpinned if there is no digest. */
 export function withPin(service: Service, digest: string | undefined): Service {
   if (!service.run) return service;
   const { pinned_image: _pin, ...run } = service.run;

@@ -25,12 +25,12 @@ export interface Server {
   version: number[];
 }
 
-/** Whether a command of `db` made the service. */
+/** Checks whether a `db` command created the service. */
 export function isOfDatabase({ metadata }: Service): boolean {
   return metadata?.[marker] !== undefined;
 }
 
-/** Undefined for any other service. */
+/** Returns a service as a database server, with its engine and version; undefined for any other service. */
 export function serverOf(service: Service | undefined): Server | undefined {
   const image = service?.run?.image ?? '';
   const parsed = parseImage(image);
@@ -43,7 +43,7 @@ const stacksField = `${marker}.stacks`;
 /** Each database is a job and a secret in the server's stack, so another stack gets only so many. */
 export const mostDatabasesOfStack = 20;
 
-/** The stacks whose deployers may create databases on a server that they do not manage. None for another service. */
+/** Returns the stacks whose deployers may create databases on a server that they do not manage. Empty if the service is no server. */
 export function allowedStacksOf(service: Service | undefined): string[] {
   return serverOf(service)?.service.metadata?.[stacksField]?.split(',') ?? [];
 }
@@ -55,7 +55,7 @@ export function withAllowedStack(server: Service, stack: string, isAllowed: bool
   return { ...server, metadata: { ...others, ...(stacks.length > 0 && { [stacksField]: stacks.join(',') }) } };
 }
 
-/** The jobs that create the databases of a server. A job of another stack proves nothing. */
+/** Returns the databases of a server, from the jobs that create them. Jobs of other stacks do not count. */
 export function databasesOn(server: Service, services: Iterable<Service>): Database[] {
   return [...services].flatMap((job) => {
     const [of, scope = '', name = ''] = job.metadata?.[marker]?.split('/') ?? [];
@@ -68,12 +68,12 @@ export function databasesOn(server: Service, services: Iterable<Service>): Datab
 const shortNameOf = ({ name, stack }: Pick<Service, 'name' | 'stack'>): string => name.slice(stack === undefined ? 0 : stack.length + 1);
 const idOf = ({ name, server, stack }: Database): string => `${server}/${scopeOf(stack)}/${name}`;
 
-/** The databases that an app asks for. */
+/** Returns the databases that an app asks for. */
 export function requestsOf(app: Service): (Database & { env: string })[] {
   return (app.databases ?? []).map(({ env, name = shortNameOf(app), server }) => ({ server, stack: app.stack, name, env }));
 }
 
-/** Its name in the server. No stack and no name has an underscore, and the prefix avoids the server's own names. */
+/** Returns a database's name in its server. Stacks and names have no underscore, and the prefix avoids the server's own names. */
 export function sqlNameOf({ name, stack }: Database): string {
   const whole = ['app', ...(stack === undefined ? [] : [stack]), name].join('_');
   return whole.length <= 60 ? whole : `${whole.slice(0, 26)}__${sha256Hex(whole).slice(0, 32)}`;
@@ -91,23 +91,23 @@ export function adminSecretOf({ name, stack }: Pick<Service, 'name' | 'stack'>):
   return { scope: scopeOf(stack), name: `database.${name}.admin` };
 }
 
-/** The original of the passwords, in the server's stack. Without `database`: that of a server with a single one. */
+/** Returns the id of the secret with the original passwords, in the server's stack. Omit `database` for a server that has only one. */
 export function loginsSecretOf({ engine, service }: Pick<Server, 'engine' | 'service'>, database?: Database): SecretId {
   const part = database && !engine.isSingle ? `.${sqlNameOf(database)}` : '';
   return { scope: scopeOf(service.stack), name: `database.${service.name}${part}.logins` };
 }
 
-/** The copy for the apps, in their stack. It is never read back: their deployer can change it. */
+/** Returns the id of the secret with a database's URL, in the apps' stack. It is never read back: their deployer can change it. */
 export function urlSecretOf({ name, server, stack }: Database): SecretId {
   return { scope: scopeOf(stack), name: `database.${server}.${name}.url` };
 }
 
-/** The services and jobs that get the URL of a database. */
+/** Returns the services and jobs that get the URL of a database. */
 export function usersOf(database: Database, services: readonly Service[]): Service[] {
   return services.filter((one) => secretsOf(one).some((used) => secretKey(used) === secretKey(urlSecretOf(database))));
 }
 
-/** A line of `loginsFile`. `current`: the line that it replaces. */
+/** Returns a new line for `loginsFile`. `current`: the line that it replaces. */
 export function newLogin({ engine }: Server, database: Database | undefined, password: string, current = ''): string {
   const user = database && !engine.isSingle ? sqlNameOf(database) : 'app';
   return `${user}${engine.hasTwoUsers ? (current.startsWith(`${user}.a `) ? '.b' : '.a') : ''} ${password}\n`;
@@ -118,14 +118,14 @@ export function urlOf({ engine }: Server, database: Database, login: string): st
   return `${engine.scheme}://${login.trim().replace(' ', ':')}@${database.server}:${engine.port}/${path}`;
 }
 
-/** A volume of a stack begins with its name and an underscore. */
+/** Returns the name of a server's volume. In a stack, it begins with the stack's name and an underscore. */
 export function volumeNameOf(server: Pick<Service, 'name' | 'stack'>, suffix: string): string {
   return `${server.stack === undefined ? '' : `${server.stack}_`}${shortNameOf(server)}-${suffix}`;
 }
 
 const adminUse = ({ engine, service }: Server): SecretUse => ({ name: adminSecretOf(service).name, env: engine.adminVariable });
 
-/** Undefined if the image is not that of an engine with a version. */
+/** Builds the service of a new database server; undefined unless the image names a known engine and a version. */
 export function newServer(
   names: Pick<Service, 'name' | 'stack'>,
   image: string,
@@ -156,7 +156,7 @@ export function newServer(
   return { ...server, service };
 }
 
-/** The job that creates a database and sets its passwords. */
+/** Returns the job that creates a database and sets its passwords. */
 export function jobOf(server: Server, database: Database): Service {
   const { engine, image, service } = server;
   return {
@@ -180,7 +180,7 @@ export function jobOf(server: Server, database: Database): Service {
   };
 }
 
-/** The app with the URL of each database, and waiting for its job. Changes nothing in its own result. */
+/** Adds the URL of each requested database to an app, and makes the app wait for the database's job. Idempotent. */
 export function withDatabases(app: Service): Service {
   const requests = requestsOf(app);
   if (requests.length === 0 || !app.run) return app;

@@ -121,7 +121,7 @@ function lastOutputOf({ reports }: ClusterTables, { run_id: id, service, tasks }
     : [];
 }
 
-/** Waits until the runs have ended, because two servers must never run on the previous volume. */
+/** Stops the jobs of an upgrade and waits until their runs have ended: two servers must never run on the previous volume. */
 function stopJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
   const { jobRuns } = context.snapshot.tables;
   const active = [begun.dump, begun.load]

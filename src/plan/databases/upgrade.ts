@@ -19,7 +19,7 @@ export interface Upgrade {
 const dataOf = ({ engine, service, version }: Server) =>
   service.run?.volumes?.find(({ target }) => target === engine.dataPath(version[0] ?? 0));
 
-/** Runs `work` beside a server of the job's own. */
+/** Returns a script that starts a temporary server, runs `work`, and stops the server. */
 function besideServer({ engine }: Server, work: string): string {
   return `(${engine.start}) &
 server=$!
@@ -28,7 +28,10 @@ trap 'code=$?; kill $server; wait $server || code=1; exit $code' EXIT
 ${work}`;
 }
 
-/** `id` makes the names unique; `node` has the data. Undefined if the server has no volume at its data directory. */
+/**
+ * Plans the jobs and the server of an upgrade; undefined if the server has no volume at its data directory. `id` makes the names unique;
+ * `node` has the data.
+ */
 export function planUpgrade(from: Server, to: Server, { id, node }: { id: string; node: string }): Upgrade | undefined {
   const { engine, service } = from;
   const previous = dataOf(from);
@@ -79,7 +82,7 @@ export function planUpgrade(from: Server, to: Server, { id, node }: { id: string
   return { server, dump, load: { ...load, after: [dump.name] } };
 }
 
-/** The upgrade that the server is in. */
+/** Returns the upgrade that is in progress for a server, if any. */
 export function upgradeOf(server: Service, services: readonly Service[]): Upgrade | undefined {
   const before = ({ after }: Service): Service | undefined =>
     services.find((job) => job.metadata?.[marker] === 'upgrade' && job.stack === server.stack && after?.includes(job.name));
@@ -88,7 +91,7 @@ export function upgradeOf(server: Service, services: readonly Service[]): Upgrad
   return dump && { server, dump, load };
 }
 
-/** The server after its upgrade; if that has failed, with the image and the volume that were dumped. */
+/** Returns the server's record after its upgrade. If the upgrade has failed, it has the image and the volume that were dumped. */
 export function afterUpgrade({ dump, load, server }: Upgrade, hasFailed: boolean): Service {
   const {
     after = [],

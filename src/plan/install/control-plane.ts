@@ -23,7 +23,7 @@ export const peerUrl = (ip: string): string => `https://${ip}:${installPorts.sto
 export const isHealthy = ({ state }: Pick<Member, 'state'>): boolean => state === 'leader' || state === 'follower';
 export const votersOf = (members: readonly Member[]): Member[] => members.filter(({ state }) => state !== 'joining');
 
-/** How many more members may be lost; negative without a quorum. */
+/** Returns how many more members may be lost; negative without a quorum. */
 export function toleranceOf(members: readonly Member[]): number {
   const voters = votersOf(members);
   return voters.filter(isHealthy).length - (Math.floor(voters.length / 2) + 1);
@@ -37,7 +37,7 @@ function requireQuorum(members: readonly Member[]): void {
     throw refusal('the store has no quorum', 'Start its lost machines. If they are lost for good, restore a backup: docs/backup.md');
 }
 
-/** The named addresses that join, in order. Without any, the members are only brought up to date. Throws `invalid_argument`. */
+/** Returns the named addresses that must join, in order. If there are none, the members are only updated. Throws `invalid_argument`. */
 export function planAdd(members: readonly Member[], named: readonly string[]): string[] {
   requireQuorum(members);
   const voters = votersOf(members).map(({ ip }) => ip);
@@ -54,7 +54,7 @@ export function planAdd(members: readonly Member[], named: readonly string[]): s
   return joining;
 }
 
-/** The members with a vote that stay. Throws `invalid_argument`. */
+/** Checks that a member may be removed, and returns the voting members that stay. Throws `invalid_argument`. */
 export function planRemove(members: readonly Member[], ip: string): Member[] {
   requireQuorum(members);
   const staying = votersOf(members).filter((member) => member.ip !== ip);
@@ -67,14 +67,14 @@ export function planRemove(members: readonly Member[], ip: string): Member[] {
 
 const seriesOf = (version: string): string => version.split('.', 2).join('.');
 
-/** What these versions of etcd cannot prevent, the flaws first. */
+/** Lists what these versions of etcd cannot prevent, the flaws first. */
 export function limitsOf(versions: readonly string[]): StoreLimit[] {
   const limits = versions.flatMap((version) => storeLimits({ version, peerUrls: ['https:'] }));
   const unique = [...new Map(limits.map((limit) => [limit.id, limit])).values()];
   return unique.sort((a, b) => Number(unavoidable.has(a.id)) - Number(unavoidable.has(b.id)));
 }
 
-/** Throws `invalid_argument` unless members with the `added` versions may join those that are `running`. */
+/** Checks that members with the `added` versions may join those that are `running`. Throws `invalid_argument` otherwise. */
 export function checkVersions(added: readonly string[], running: readonly string[], allowOld: boolean): void {
   const advice = 'Name etcd 3.5.36, 3.6.14, 3.7.1 or newer with --etcd FILE';
   const ancient = added.find((version) => /^([0-2]\.|3\.[0-3]\.)/.test(version));
@@ -108,7 +108,7 @@ export function planMember(facts: MachineFacts, hasEtcdUnit: boolean): Planned<M
   return { troubles, changes: planned.changes.filter(({ change }) => change === 'open_firewall') };
 }
 
-/** The environment of a member. `members`: the addresses of all members when it joins. */
+/** Returns the environment variables of an etcd member. `members`: the addresses of all members when it joins. */
 export function etcdSettings(ip: string, members: readonly string[], peerName: string): Record<string, string> {
   const tls = (prefix: string): Record<string, string> => ({
     [`${prefix}_CERT_FILE`]: `${etcdPaths.tls}/${storeFiles.cert}`,
@@ -151,7 +151,7 @@ export interface ControllerFile {
 /** Where a machine that joins keeps the passphrase of the CA, if it has one. */
 export const passphraseFile = `${installPaths.settings}/ca-passphrase`;
 
-/** The settings of another controller, with the addresses of this machine. */
+/** Copies the settings of another controller, with the addresses of this machine. */
 export function controllerFileFor(other: ControllerFile, ip: string, portsInUse: readonly number[], place?: MeshPlace): ControllerFile {
   const { names: _names, store_endpoints: _endpoints, ...api } = other.api ?? {};
   const health = (other.health?.listen ?? `127.0.0.1:${installPorts.controllerHealth}`).replace(/^(?!127\.|0\.)[\d.]+:/, `${ip}:`);

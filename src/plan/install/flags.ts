@@ -23,7 +23,7 @@ function refusal(flag: string, actual: string, change: string): PhotonError {
 
 const changeRoles = (nodeId: string): string => `set roles with: photoncloud-ctl edit node ${nodeId}`;
 
-/** Whether `refuseInstallFlags` has anything to compare. */
+/** Checks whether any flag is given that `refuseInstallFlags` compares with an installed cluster. */
 export function hasCreationFlags({ allowFrom, environment, ingress, serviceRange }: CreationFlags): boolean {
   return (allowFrom ?? environment ?? serviceRange) !== undefined || !ingress;
 }

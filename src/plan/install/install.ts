@@ -100,7 +100,7 @@ function planRestore({ configured }: MachineFacts, { hasJoined, hasStore, hasUnf
   return { troubles: troubles.filter((trouble) => trouble !== false), changes: [{ change: 'restore_cluster', hasJoined }] };
 }
 
-/** An empty store in place of a lost one would hide the loss. */
+/** Checks that a machine has both the CA and the store of its cluster. An empty store in place of a lost one would hide the loss. */
 function checkFiles({ configured }: MachineFacts, { hasCa, hasStore }: ClusterFiles): Trouble[] {
   const advice = `restore its backup: photoncloud-ctl install --restore FILE (see ${installPaths.controller}/backups). To delete the cluster instead: photoncloud-ctl uninstall --purge`;
   if (hasStore && !hasCa) return [failure(`the CA of this cluster is missing: ${installPaths.ca}`, advice)];
@@ -109,7 +109,7 @@ function checkFiles({ configured }: MachineFacts, { hasCa, hasStore }: ClusterFi
   return [];
 }
 
-/** What a change does, for the operator. */
+/** Describes a change of the installation for the operator. */
 export function describeChange(change: InstallChange, { backupAt, clusterId, ip, isIngress }: InstallRequest): string {
   switch (change.change) {
     case 'create_cluster':

@@ -46,7 +46,7 @@ const portsOf: Partial<Record<UnitProgram, number[]>> = {
 export const failure = (message: string, advice: string): Trouble => ({ result: 'fail', message, advice });
 export const warning = (message: string, advice: string): Trouble => ({ result: 'warn', message, advice });
 
-/** Of the programs with settings. A move to etcd that has failed leaves both stores enabled, but systemd starts only one. */
+/** Returns the configured daemons that can start. A failed move to etcd leaves both stores enabled, but systemd starts only one. */
 export const startablePrograms = (configured: readonly UnitProgram[]): UnitProgram[] =>
   configured.filter((program) => program !== 'photoncloud-chainfire' || !configured.includes('photoncloud-etcd'));
 
@@ -165,7 +165,7 @@ function parseSettings(text: string): Record<string, unknown> | undefined {
   }
 }
 
-/** Inserts a line, so that the owner's text stays as it is. */
+/** Turns on live-restore in Docker's settings by inserting a line, so that the owner's text stays as it is. */
 function withLiveRestore(text: string, isEmpty: boolean): string {
   if (isEmpty) return '{\n  "live-restore": true\n}\n';
   return text.replace(/\{(\s*)/, '{$1"live-restore": true,$1');
@@ -200,7 +200,7 @@ function planFirewall(
   return { changes: rules.length > 0 ? [{ change: 'open_firewall', rules }] : [] };
 }
 
-/** What a change does, for the operator. */
+/** Describes a change to the machine for the operator. */
 export function describeMachineChange(change: MachineChange): string {
   switch (change.change) {
     case 'link_release':

@@ -8,14 +8,14 @@ export const networkPools = [defaultNetworkPool, '172.30.0.0/16', '198.18.0.0/16
 /** The same for virtual addresses. */
 export const serviceRanges = [defaultServiceRange, '172.29.0.0/16', '198.19.0.0/16'] as const;
 
-/** The first network of the machine that shares addresses with a range. */
+/** Returns the first network of the machine that shares addresses with a range. */
 export function networkIn(range: string, networks: readonly Subnet[]): Subnet | undefined {
   const subnet = parseSubnet(range);
   // A VPN routes everything with two networks of prefix 1, which reserve no more than a default route.
   return subnet && networks.find((network) => network.prefix >= 8 && overlaps(network, subnet));
 }
 
-/** The first of these ranges that is free; undefined if none is. */
+/** Returns the first of these ranges that is free; undefined if none is. */
 export function freeRange(ranges: readonly string[], networks: readonly Subnet[]): string | undefined {
   return ranges.find((range) => !networkIn(range, networks));
 }

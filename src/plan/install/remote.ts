@@ -32,7 +32,7 @@ export interface RemoteMachine {
   missing: string[];
 }
 
-/** Throws `unsupported` if the machine cannot become a node. `nowMs`: when the script ran, by this machine's clock. */
+/** Parses the facts of a machine; throws `unsupported` if it can't become a node. `nowMs`: when the script ran, by this machine's clock. */
 export function readRemote(
   output: string,
   { isIngress, isInMesh = false, nowMs }: { isIngress: boolean; isInMesh?: boolean; nowMs: number },
@@ -98,7 +98,7 @@ const besideDocker = [
   'conntrack',
 ];
 
-/** Installs the missing packages, and keeps the machine's own settings. It prints a line `WARN …` for each optional one that fails. */
+/** Returns a script that installs missing packages and keeps the machine's settings. It prints `WARN …` for each failed optional one. */
 export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
   // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual machines.
   const keepRules = 'echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; echo 1 >/proc/sys/net/ipv4/ip_forward';
@@ -115,8 +115,8 @@ export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
 }
 
 /**
- * The node that a machine becomes. `isNew`: no other machine has its id, or this one replaces that machine.
- * `wasAddedThere`: this person has added that node at the same SSH destination. Throws `already_exists`.
+ * Returns the node that a machine becomes. `isNew`: no other machine has its id, or this one replaces that machine. `wasAddedThere`: this
+ * user has added that node at the same SSH destination. Throws `already_exists`.
  */
 export function nodeOfRemote(
   { hostname, machineId }: RemoteMachine,

@@ -10,7 +10,7 @@ export const testedVersions = {
 
 export type TestedProgram = keyof typeof testedVersions;
 
-/** Whether a version, such as `26.1.5+dfsg1`, is in the tested range. False for a text that is no version. */
+/** Checks whether a version, such as `26.1.5+dfsg1`, is in the tested range. False for a text that is no version. */
 export function isTested(program: TestedProgram, version: string): boolean {
   const { oldest, newest } = testedVersions[program];
   const [series] = /^\d+\.\d+/.exec(version) ?? [];

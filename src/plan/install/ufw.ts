@@ -11,12 +11,12 @@ import { parseSubnet, subnetText } from '#plan/core/subnet.ts';
 /** Marks our rules in ufw. */
 export const ufwComment = 'photoncloud';
 
-/** Our rules in the output of `ufw show added`, without their comment. */
+/** Returns our rules in the output of `ufw show added`, without their comment. */
 export function ownUfwRules(added: string): string[] {
   return [...added.matchAll(new RegExp(`^ufw (.+) comment '${ufwComment}'$`, 'gm'))].map(([, rule = '']) => rule);
 }
 
-/** The addresses from which a node connects. Until a controller has verified `ip`, it may be that of any machine. */
+/** Returns the addresses from which a node connects. Until a controller has verified `ip`, it may be that of any machine. */
 export function sourcesOf({ ip, joined_from: caller = ip, source_ip: source = caller }: Node): string[] {
   return [...new Set([caller, source])];
 }
@@ -33,7 +33,7 @@ export interface UfwFacts {
   isTrusted: boolean;
 }
 
-/** The arguments of each call of `ufw`, in order. `added`: the output of `ufw show added`. */
+/** Returns the arguments of each call of `ufw`, in order. `added`: the output of `ufw show added`. */
 export function planUfw(facts: UfwFacts, added: string): string[][] {
   const desired = desiredRules(facts);
   // ufw would replace a rule of the owner that differs only in its action or its comment.
@@ -46,14 +46,14 @@ export function planUfw(facts: UfwFacts, added: string): string[][] {
   ];
 }
 
-/** The other rules are those of `install`. */
+/** Checks whether a rule is for a port that only some sources may reach. The other rules are those of `install`. */
 function namesClosedPort(rule: string): boolean {
   const { from, to } = portRangeOf({});
   const closed = [installPorts.store, installPorts.storePeers, installPorts.agent, `${from}:${to}`];
   return rule.includes(' to any port ') || closed.some((port) => rule === `allow ${port}/tcp`);
 }
 
-/** As `ufw show added` prints them. The controllers come first: each rule takes ufw a moment. */
+/** Returns the desired rules as `ufw show added` prints them. Those for controllers come first: each rule takes ufw a moment. */
 function desiredRules({ apiPort, controllers, hasStore, meta, node }: UfwFacts): string[] {
   const { from, to } = portRangeOf(node);
   const ports = [...(hasStore ? [installPorts.store] : []), ...(apiPort ? [apiPort] : []), from === to ? from : `${from}:${to}`];
@@ -77,7 +77,7 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node }: UfwFacts):
 
 const byFirstPort = (a: string, b: string): number => Number.parseInt(a) - Number.parseInt(b);
 
-/** A network as ufw prints it. It prints a rule for all addresses without its source, so that one becomes two halves. */
+/** Spells a network as ufw prints it. A network of all addresses becomes two halves, because ufw would print it without its source. */
 function spellingsOf(network: string): string[] {
   const [address = '', bits] = network.split('/');
   const isIpv6 = address.includes(':');

@@ -41,7 +41,7 @@ export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subn
   return troubles.filter((trouble) => trouble !== false);
 }
 
-/** Of a machine that becomes a member of the store: a path through another member ends with that one. */
+/** Warns if a new member of the store reaches other nodes only through another member: those paths fail with that member. */
 export function memberTroubles(state: WireguardState | undefined): Trouble[] {
   const relayed = (state ? othersOf(state) : []).filter(({ public_key: key, type }) => type === 'node' && state?.seen[key] === undefined);
   if (relayed.length === 0) return [];
@@ -49,7 +49,7 @@ export function memberTroubles(state: WireguardState | undefined): Trouble[] {
   return [warning(`it has no direct path to ${names}, and loses them with another member`, `let them dial its UDP port ${wireguardPort}`)];
 }
 
-/** For `[api]` of a controller in the mesh: machines join from outside. Agents ask the first name. */
+/** Returns the `[api]` settings of a controller in the mesh, which machines join from outside. Agents use the first name. */
 export function apiInMesh({ address, endpoint }: MeshPlace): { listen: string; names: string[] } {
   return { listen: `:${installPorts.controller}`, names: [address, endpoint] };
 }

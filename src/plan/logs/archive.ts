@@ -1,4 +1,4 @@
-// Decides which output of instances that are gone is deleted. Pure.
+// Decides which archived logs of removed instances are deleted. Pure.
 
 /** The saved output of an instance that is gone. */
 export interface ArchivedFile {
@@ -21,7 +21,7 @@ export interface ArchiveLimits {
 /** The archive leaves this share of the disk free. */
 const freeShare = 0.1;
 
-/** The oldest files, until the others fit. */
+/** Returns the oldest archived files, which must be deleted so that the others fit the limits. */
 export function filesToDelete(files: readonly ArchivedFile[], { disk, keepBytes, keepMs, nowMs }: ArchiveLimits): ArchivedFile[] {
   const all = files.reduce((sum, { bytes }) => sum + bytes, 0);
   const missing = Math.max(0, disk.bytes * freeShare - disk.freeBytes);

@@ -30,7 +30,7 @@ interface Frame {
 export class FrameSplitter {
   #rest = Buffer.alloc(0);
 
-  /** The frames that are complete with these bytes. Throws if they are not such a stream. */
+  /** Takes the next bytes and returns the frames that they complete. Throws if they are not a stream of Docker's frames. */
   push(chunk: Buffer): Frame[] {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
     const frames: Frame[] = [];
@@ -57,7 +57,7 @@ export class DockerFrames {
   #isNew = true;
   #at = '';
 
-  /** The lines that are complete with these bytes. Throws as FrameSplitter. */
+  /** Takes the next bytes and returns the lines that they complete. Throws like FrameSplitter. */
   push(chunk: Buffer): DockerLine[] {
     // The stream of a terminal has no frames: it starts with the year of its first line, or with an error of the engine.
     if (this.#isNew && /^[\dE]/.test(chunk.toString('latin1', 0, 1))) this.#terminal = new LineSplitter(0, false);
@@ -66,7 +66,7 @@ export class DockerFrames {
     return this.#frames.push(chunk).flatMap(({ bytes, stream }) => (stream === engineStream ? [] : this.#linesOf(stream, bytes)));
   }
 
-  /** Each piece of a long line starts with the same time. */
+  /** Parses a line of a terminal and removes its time, with which each piece of a long line starts. */
   #terminalLine(line: SplitLine): DockerLine {
     const [time = ''] = line.text.split(' ', 1);
     return this.#lineAt(time, { ...line, text: line.text.replaceAll(`${time} `, '') });
@@ -89,7 +89,7 @@ export class DockerFrames {
     };
   }
 
-  /** Docker reads the time for stdout and stderr in separate threads, so it can store a line after one with a later time. */
+  /** Returns the next position, always later than the last: Docker times stdout and stderr in separate threads, so their times can fall. */
   #advance(at: string): string {
     this.#at = at > this.#at ? at : nanosecondAfter(this.#at);
     return this.#at;
@@ -101,17 +101,17 @@ function nanosecondAfter(at: string): string {
   return `${digits.slice(0, -9)}.${digits.slice(-9)}`;
 }
 
-/** Whether both are positions of a container's lines, and the first is the earlier one. */
+/** Checks whether both are positions of a container's lines, and the first is the earlier one. */
 export function isBefore(at: string, other: string): boolean {
   return at < other && [at, other].every((one) => /^\d+\.\d{9}$/.test(one));
 }
 
-/** Docker's `since` for the lines after a position: a second earlier, as Docker would leave out later lines with an earlier time. */
+/** Returns Docker's `since` for the lines after a position: a second earlier, as Docker would omit later lines with an earlier time. */
 export function sinceFor(at: string): string {
   return at.replace(/^\d+/, (seconds) => String(Math.max(0, Number(seconds) - 1)));
 }
 
-/** `fraction`: of the second; by default, that of the milliseconds. */
+/** Formats a time as a log position. `fraction`: the digits of the second; by default, those of the milliseconds. */
 export function positionOf(ms: number, fraction = String(ms % 1000).padStart(3, '0')): string {
   return `${Math.floor(ms / 1000)}.${fraction.padEnd(9, '0')}`;
 }

@@ -22,13 +22,13 @@ export class LineSplitter {
   #skips: boolean;
   #held = nothing;
 
-  /** `at`: position of the first byte. `skips`: leaves out everything up to the first newline, as it belongs to an earlier line. */
+  /** Starts at the position `at`. `skips`: drops everything up to the first newline, as it belongs to an earlier line. */
   constructor(at: number, skips: boolean) {
     this.#at = at;
     this.#skips = skips;
   }
 
-  /** The lines that are complete with these bytes. */
+  /** Takes the next bytes and returns the lines that they complete. */
   push(chunk: Buffer): SplitLine[] {
     const lines: SplitLine[] = [];
     for (let from = 0; from < chunk.length; ) {
@@ -44,7 +44,7 @@ export class LineSplitter {
     return lines;
   }
 
-  /** The last line, if it has no newline. */
+  /** Returns the last line, if it has no newline. */
   end(): SplitLine[] {
     return this.#held.length === 0 ? [] : [{ text: this.#take(nothing), end: this.#at }];
   }

@@ -8,7 +8,7 @@ export interface LogSource {
   isLive: boolean;
 }
 
-/** The source whose line comes next; undefined if an earlier line may still arrive, or if there is none. */
+/** Returns the source whose line comes next; undefined if an earlier line may still arrive, or if there is none. */
 export function nextSource<S extends LogSource>(sources: Iterable<S>): S | undefined {
   let next: S | undefined;
   for (const source of sources) {

@@ -6,7 +6,7 @@ export type LogSubject =
   | { kind: 'any' | 'service' | 'instance' | 'node'; name: string }
   | { kind: 'job-run'; service: string; run: string };
 
-/** Whether the output of this instance belongs to the subject. */
+/** Checks whether the output of this instance belongs to the subject. */
 export function isSelected(subject: LogSubject, { instance_id: id, job, service }: ServiceInstance): boolean {
   if (subject.kind === 'job-run') return service === subject.service && job?.run_id === subject.run;
   const { name } = subject;
@@ -19,7 +19,7 @@ export function isSelected(subject: LogSubject, { instance_id: id, job, service 
   return names[subject.kind].includes(name);
 }
 
-/** Whether the last output of this instance may explain a failure. Between a restart and the next crash, it has no reason. */
+/** Checks whether the last output of this instance may explain a failure. Between a restart and the next crash, it has no reason. */
 export function hasFailed({ reason, restarts = 0, state }: ServiceInstance): boolean {
   return (reason !== undefined || (restarts > 0 && state !== 'completed')) && state !== 'ready';
 }

@@ -102,7 +102,7 @@ function whyCancelled({ context, move }: Step): string | undefined {
   return entry.record.leave_data ? 'its drain now leaves the data' : undefined;
 }
 
-/** `isDue`: its phase is over. */
+/** Returns why a move has failed; undefined if it has not. `isDue`: the time for its phase is over. */
 function whyFailed({ context, move, others }: Step, group: Group, orders: readonly VolumeOrder[], isDue: boolean): string | undefined {
   const { nowMs, tables } = context.snapshot;
   const failed = orders.find((order) => statusOfStep(order)?.state === 'failed');
@@ -126,7 +126,7 @@ function whyFailed({ context, move, others }: Step, group: Group, orders: readon
   return nowMs >= anyMs ? (user === undefined ? 'its last pass timed out' : `${user} did not stop`) : undefined;
 }
 
-/** A new agent has its session before the record of its node changes. */
+/** Returns a node's current machine id, preferably from its session: a new agent has a session before the node's record changes. */
 function machineNow({ snapshot }: PlanContext, { id, machine }: NodeView): string {
   return snapshot.tables.liveness.get(id)?.record.machine_id ?? machine;
 }
@@ -143,7 +143,7 @@ function nextPhase(step: Step, group: Group): Partial<Move> {
   return problem === undefined ? { phase: 'stopping', stopped_at: timestamp(context.snapshot.nowMs), ...figures } : { problem };
 }
 
-/** Why the users of the data keep running for now: the disruption budget, a rollout, or a task. From the moment of this check, tasks wait. */
+/** Returns why the data's consumers keep running for now: the disruption budget, a rollout, or a task. From this check on, tasks wait. */
 function whyNotStopped({ context, move, others }: Step, group: Group): string | undefined {
   const { tables } = context.snapshot;
   for (const name of new Set(group.slots.map(({ service }) => service))) {
@@ -221,7 +221,7 @@ export function orderWrite(context: PlanContext, order: VolumeOrder): RecordWrit
   return sameJson(before.record, order) ? [] : [replace(before, order)];
 }
 
-/** The record of the move guards each of its transactions, so that none follows a cancel. */
+/** Plans the next record of a move, with further writes. The record guards each transaction, so that none follows a cancel. */
 export function write({ context, entry, move }: Step, next: Move, writes: RecordWrite[] = [], guards: ClusterAction['guards'] = []): Move {
   const reason = explainMove(context.snapshot.tables, next).message;
   const guard = { key: entry.key, modRevision: entry.modRevision };

@@ -1,4 +1,4 @@
-// What moves together with the data of a slot: its volumes, all that shares one of them on its node, and what joins these. Pure.
+// Finds the group that moves with a slot's data: its volumes, the slots that share one of them on its node, and their joiners. Pure.
 // Guarantees: the group is closed: nothing outside it uses one of its volumes on that node.
 import { isMachineFile, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
@@ -61,7 +61,7 @@ function dataOf({ record }: Member): string[] {
   return (record?.record.sources ?? []).filter((source) => !source.startsWith('/') || !isMachineFile(source));
 }
 
-/** All groups with data on a node. */
+/** Returns all groups with data on a node. */
 export function groupsOn(tables: ClusterTables, node: string): Group[] {
   const members = membersOn(tables, node);
   const joined = joinGroupsOf(tables);
@@ -84,13 +84,13 @@ export function groupsOn(tables: ClusterTables, node: string): Group[] {
   });
 }
 
-/** Each volume once, without directories that are inside another one. */
+/** Drops duplicate volumes, and directories that are inside another one. */
 function outermost(sources: readonly string[]): string[] {
   const all = [...new Set(sources.map((source) => (source.startsWith('/') ? normalizePath(source) : source)))].sort();
   return all.filter((source) => !all.some((other) => other.length < source.length && overlaps(source, other)));
 }
 
-/** Undefined unless a record says that the slot has data on the node. */
+/** Returns the group of a slot on a node; undefined unless a record says that the slot has data there. */
 export function groupOf(tables: ClusterTables, { service, slot }: SlotId, node: string): Group | undefined {
   const record = tables.volumes.get(service)?.get(String(slot));
   return groupsOn(tables, node).find(({ records }) => record && records.includes(record));

@@ -17,7 +17,7 @@ import { advanceClone, advanceRevert } from './revert.ts';
 
 const keptMs = 86_400_000;
 
-/** Must run before nodes, services and jobs are planned: it reserves room, and fills `context.moves`. */
+/** Advances all moves. Must run before nodes, services and jobs are planned: it reserves room, and fills `context.moves`. */
 export function planMoves(context: PlanContext): void {
   const { orders } = context.snapshot.tables;
   const underWay: Move[] = [];
@@ -55,7 +55,7 @@ function closeOrder(context: PlanContext, entry: Entry<VolumeOrder>): void {
     planAction(context, 'order_close', entry.key, 'its move is over', [replace(entry, { ...entry.record, step: 'abort' })]);
 }
 
-/** Has the outdated copy deleted if its time has come, and later deletes the record. */
+/** Cleans up after a move: orders the outdated copy deleted when it is due, and later deletes the record. */
 function cleanUp(context: PlanContext, entry: Entry<Move>): void {
   const { nowMs, tables } = context.snapshot;
   const { key, record: move } = entry;

@@ -23,17 +23,17 @@ export interface PassState {
 const marginMs = 2500;
 const clockStepMs = 1000;
 
-/** The time after which a file counts as changed during a pass that begins now. */
+/** Returns the time after which a file counts as changed during a pass that begins now. */
 export function passMark(nowMs: number): number {
   return nowMs - marginMs;
 }
 
-/** The state while the target is still empty. */
+/** Returns the state while the target is still empty. */
 export function firstState(nowMs: number, missingBytes: number): PassState {
   return { firstMs: passMark(nowMs), sinceMs: 0, bootedMs: 0, peerBoot: '', missingBytes, found: [], linked: [] };
 }
 
-/** The state for a pass that begins now. Without `saved`, the target may have files of passes that the sender has forgotten. */
+/** Returns the state for a pass that begins now. Without `saved`, the target may have files of passes that the sender has forgotten. */
 export function stateForPass(saved: PassState | undefined, nowMs: number, now: Pick<PassState, 'bootedMs' | 'peerBoot'>): PassState {
   const markMs = passMark(nowMs);
   if (!saved) return { ...firstState(nowMs, 0), ...now, firstMs: 0 };
@@ -46,20 +46,20 @@ export function stateForPass(saved: PassState | undefined, nowMs: number, now: P
 const shortPassMs = 1500;
 const mostPasses = 10;
 
-/** Whether another live pass would not shorten the stop much. `tookMs`: of each pass so far. */
+/** Checks whether another live pass would not shorten the stop much. `tookMs`: of each pass so far. */
 export function isCopiedEnough(tookMs: readonly number[]): boolean {
   const [last = Number.POSITIVE_INFINITY, before = Number.POSITIVE_INFINITY] = tookMs.toReversed();
   return last <= shortPassMs || last > 0.75 * before || tookMs.length >= mostPasses;
 }
 
-/** Pages of databases have 8 KiB. rsync keeps a sum for each block in memory, so large files get larger ones. */
+/** Returns rsync's block size: 8 KiB like database pages, or more for large files, as rsync keeps a sum of each block in memory. */
 export function blockBytes(largestFile: number): number {
   return Math.min(131_072, Math.max(8192, 2 ** Math.ceil(Math.log2(largestFile / 2 ** 20))));
 }
 
 /**
- * How rsync writes files. `--inplace` is much faster for large ones, but would write through a hard link that the source no longer has.
- * Together with `--sparse`, rsync 3.2.7 leaves old bytes in place of zeros, and exits with 0.
+ * Returns the flags for how rsync writes files. `--inplace` is much faster for large ones, but would write through a hard link that the
+ * source no longer has. Together with `--sparse`, rsync 3.2.7 leaves old bytes in place of zeros, and exits with 0.
  */
 export function writeFlags(isSparse: boolean, mayOverwrite: boolean): string[] {
   if (isSparse) return ['--partial', '--sparse'];

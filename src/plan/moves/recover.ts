@@ -23,7 +23,7 @@ import { reserve } from './target.ts';
 const leastSilenceMs = 10_000;
 const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 3_600_000, factor: 2, forgetAfterMs: Infinity };
 
-/** Whether the machine of a failed node answers at its address. An operator who deletes a node has said that it is gone. */
+/** Returns whether a failed node's machine responds at its address. A node that an operator has deleted counts as silent. */
 export function machineStateOf({ nodes, probes, snapshot }: PlanContext, id: string): 'answers' | 'silent' | 'unknown' {
   const { entry, health } = nodes.get(id);
   if (health !== 'failed' || nodes.massLoss) return 'unknown';
@@ -56,7 +56,7 @@ function isOf({ slots }: Group, slot: Slot): boolean {
   return slots.some((one) => slotName(one) === slotName(slot));
 }
 
-/** A restored store does not know the backups that were made after its own. */
+/** Checks whether a slot has a backup, or a schedule: a restored store does not know the backups that were made after its own. */
 function isSaved({ snapshot: { tables } }: PlanContext, slot: Slot): boolean {
   const service = tables.services.get(slot.service)?.record;
   const volume = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record;
@@ -106,7 +106,7 @@ function endOf({ ended_at: at = '' }: Move): number {
   return parseTimestamp(at) ?? 0;
 }
 
-/** Each backup of the move must be within the limit of its service. */
+/** Returns why a backup of the move is not within the `recover.max_age_s` of its service; undefined if all are. */
 function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, lostMs: number): string | undefined {
   for (const part of restore?.parts ?? []) {
     const limitS = tables.services.get(part.service)?.record.recover?.max_age_s;
@@ -119,7 +119,7 @@ function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, los
   return undefined;
 }
 
-/** Why a user of the data may run for ever. Only an assignment shows which limit the lost agent has. */
+/** Returns why a consumer of the data may still run on the lost node. Only an assignment shows which limit the lost agent has. */
 function whyMayRun({ snapshot: { tables } }: PlanContext, { assignments, jobs, slots, volumes }: Group): string | undefined {
   const writer = jobs.find(({ run }) => dataVolumes(run).some(({ source }) => volumes.some((one) => overlaps(one, source))));
   if (writer) return `the job ${writer.name} writes to it, and nothing stops its task`;
@@ -132,7 +132,7 @@ function whyMayRun({ snapshot: { tables } }: PlanContext, { assignments, jobs, s
   return undefined;
 }
 
-/** Counts on this controller's own clock, from when it saw the node absent. */
+/** Checks whether a group's instances on a lost node must have stopped by now, by this controller's clock since it saw the node absent. */
 function hasStopped({ nodes, snapshot }: PlanContext, { assignments, node }: Group): boolean {
   const { memory, monotonicMs, tables } = snapshot;
   const lostForMs = monotonicMs - (memory.absentSinceMs.get(node) ?? monotonicMs);

@@ -39,7 +39,7 @@ export interface RestoreRequest extends SlotId {
 const mostNamed = 5;
 const mostParts = 32;
 
-/** The backups of a slot. Those that another stack made under the name of its service are not its own. */
+/** Returns the backup record of a slot, unless another stack created it under the name of the slot's service. */
 export function backupOf({ backups, services }: ClusterTables, { service, slot }: SlotId): Backup | undefined {
   const record = backups.get(service)?.get(String(slot))?.record;
   return record?.stack === services.get(service)?.record.stack ? record : undefined;
@@ -71,18 +71,18 @@ export function mayStartEmpty(tables: ClusterTables, service: Service | undefine
   return whyNotEmpty(tables, { service, records }, source, loss) === undefined && isUnsaved(tables, source);
 }
 
-/** The name of a volume after a restore with `as`. */
+/** Returns the name of a volume after a restore with `as`. */
 export function newNameOf(as: string, source: string, sources: readonly string[]): string {
   return sources.length === 1 ? as : `${as}${`/${source}`.replaceAll(/[^\w.-]+/g, '_')}`.slice(0, 255);
 }
 
-/** All that stops for a restore. Without a volume record, that is the slot alone. */
+/** Returns the group that stops for a restore. Without a volume record, that is the slot alone. */
 export function groupOfRestore(tables: ClusterTables, slot: SlotId, from = ''): Group {
   const alone = [{ service: slot.service, slot: slot.slot }];
   return groupOf(tables, slot, from) ?? { node: from, slots: alone, volumes: [], records: [], assignments: [], jobs: [] };
 }
 
-/** `others`: the moves that are under way. */
+/** Returns the move that restores a backup, or what prevents it. `others`: the moves that are under way. */
 export function requestRestore(context: PlanContext, request: RestoreRequest, others: readonly Move[]): Move | Obstacle {
   const { nonce, nowMs, tables } = context.snapshot;
   const { as, at, revision, service, slot, trigger } = request;
@@ -149,7 +149,7 @@ function isWipedInside({ instances, volumes }: ClusterTables, { service, slot, s
   return own.some(({ record }) => sources.every((source) => isMachineFile(source) || missingCopies(record).includes(source)));
 }
 
-/** A restore replaces a whole directory, and its backup has the directory of another slot only as changing files. */
+/** Refuses to restore a directory with another slot's data in it: all is replaced, and the backup has that data only as changing files. */
 function whyNested(tables: ClusterTables, request: RestoreRequest, { records }: Group, sources: readonly string[]): Obstacle | undefined {
   for (const { record } of records) {
     const [id, service] = [{ service: record.service, slot: Number(record.slot) }, tables.services.get(record.service)?.record];
@@ -173,7 +173,7 @@ function saverOf(tables: ClusterTables, ids: readonly SlotId[], source: string, 
   return savers.find((id) => snapshot !== undefined || isScheduled(id)) ?? savers[0];
 }
 
-/** The slot's own part, and one for each of these records with volumes that no earlier part has. */
+/** Returns the parts of a restore: the slot's own, and one for each of these records with volumes that no earlier part has. */
 function partsOf(tables: ClusterTables, request: RestoreRequest, records: readonly Volume[]): RestorePart[] | Obstacle {
   const parts: RestorePart[] = [];
   const ids = [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))];
@@ -217,7 +217,7 @@ function isLater(time: string, limit: string | undefined): boolean {
   return limit !== undefined && (parseTimestamp(time) ?? 0) > (parseTimestamp(limit) ?? 0);
 }
 
-/** The volumes with data that the slot uses after the restore. */
+/** Returns the volumes with data that the slot uses after the restore. */
 function sourcesToRestore(tables: ClusterTables, service: Service, slot: number, request: RestoreRequest): string[] {
   const revision = service.name === request.service ? request.revision : undefined;
   const { run } = tables.revisions.get(service.name)?.get(revision ?? '')?.record.spec ?? service;

@@ -89,7 +89,7 @@ function whyFailed({ context, move, others }: Step, restore: Restore, group: Gro
   return user === undefined ? undefined : `${user} did not stop`;
 }
 
-/** Says which volumes the backups lack, once the agent has read them. */
+/** Describes which volumes the backups lack, once the agent has read them. */
 function lackOf(orders: readonly Entry<VolumeOrder>[]): string | undefined {
   const lacks = orders.map(({ record }) => statusOfStep(record)).flatMap((status) => (status?.state === 'done' && status.problem) || []);
   return lacks.length > 0 ? lacks.join('; ').slice(0, 1000) : undefined;
@@ -107,7 +107,7 @@ function begin(step: Step, restore: Restore): Move {
   return write(step, { ...step.move, phase: 'copying' }, writes);
 }
 
-/** The order for one backup, or why there is none. */
+/** Returns the order for one backup, or why there is none. */
 function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, id: string): VolumeOrder | string | undefined {
   const { as, at, revision } = restore;
   const { tables } = context.snapshot;
@@ -168,8 +168,8 @@ function startsEmpty({ context, move }: Pick<Step, 'context' | 'move'>, source: 
 }
 
 /**
- * Chooses by the controller's times, because a node can forge those in the repository. A restored record may lack the newest backups, so
- * only `install --restore` uses it, which names those.
+ * Chooses the snapshot to restore by the controller's times, because a node can forge those in the repository. A restored record may lack
+ * the newest backups, so only `install --restore` uses it, which names those.
  */
 function recordedChoice({ context }: Pick<Step, 'context'>, part: RestorePart, { at, needs_all: isTotal }: Restore): string | undefined {
   const { tables } = context.snapshot;
@@ -198,7 +198,7 @@ function withWarning(part: RestorePart, order: VolumeOrder | undefined): Restore
   return warning ? { ...part, warning } : part;
 }
 
-/** The volume record of a slot once it has these volumes on the target. Others stay in it only if the node is the same. */
+/** Returns the volume record of a slot once it has these volumes on the target. Others stay in it only if the node is the same. */
 function recordAfter({ context, move }: Pick<Step, 'context' | 'move'>, { service, slot, sources }: Omit<RestorePart, 'target'>): Volume {
   const { nowMs, tables } = context.snapshot;
   const before = tables.volumes.get(service)?.get(String(slot))?.record;
@@ -260,7 +260,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   return write(step, next, writes, restore.is_source_off ? agentAbsentGuard(context, context.nodes.get(from ?? '')) : []);
 }
 
-/** Ends the hold. Until the commit is done, an app would start on the data that the restore replaces. */
+/** Ends the hold once the restore is committed. Before that, an app would start on the data that the restore replaces. */
 function release(step: Step, { holds: _holds, ...restore }: Restore, isCommitted: boolean): Move {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
@@ -270,7 +270,7 @@ function release(step: Step, { holds: _holds, ...restore }: Restore, isCommitted
   return isHeld ? move : write(step, { ...move, switched_at: timestamp(nowMs), restore });
 }
 
-/** Unlike `end`, it aborts no order. */
+/** Fails a restore whose target node was deleted. Unlike `end`, it aborts no order. */
 function abandon(step: Step): Move {
   const { context, move } = step;
   const problem = `node ${move.to} was deleted before it had the restored data in place`;

@@ -84,7 +84,7 @@ export function advanceClone(step: Step): Move {
   return state === 'done' ? write(step, { ...move, phase: 'starting', switched_at: timestamp(nowMs) }, lastSteps(step, 'commit')) : move;
 }
 
-/** Why a group can't return to its copy on a node. `others`: the other moves that are under way. */
+/** Returns why a group can't revert to its copy on a node. `others`: the other moves that are under way. */
 export function whyNotReverted(context: PlanContext, group: Group, to: string, others: readonly Move[]): string | undefined {
   // A failed move leaves a part of a directory with the same mark.
   const diverged = context.nodes.get(to).entry?.record.conditions?.filter(({ type }) => type === 'copy_diverged') ?? [];
@@ -96,12 +96,12 @@ export function whyNotReverted(context: PlanContext, group: Group, to: string, o
   return obstacleOf(context.snapshot.tables, group, true)?.problem ?? targetCheck(context, group, others)(to);
 }
 
-/** A marked copy of the same name may be the data of another slot, or the claim of a compromised node. */
+/** Checks whether the records say that the data left this node. A marked copy alone may be another slot's, or a compromised node's lie. */
 function isLeftOn({ records }: Pick<Group, 'records'>, node: string): boolean {
   return records.some(({ record }) => record.previous_node_id === node);
 }
 
-/** The live nodes that the data has left, and that report a marked copy of each volume that the slot needs. */
+/** Returns the live nodes that the data has left, and that report a marked copy of each volume that the slot needs. */
 export function nodesWithOldCopy({ nodes, snapshot: { tables } }: PlanContext, slot: SlotId): string[] {
   const home = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record.node_id ?? '';
   const { records = [], volumes = [] } = groupOf(tables, slot, home) ?? {};

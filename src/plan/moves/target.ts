@@ -1,4 +1,4 @@
-// Which nodes can take a group: the filters of placement for all its services together, and no other copy of its volumes in use. Pure.
+// Finds the nodes that can take a group: they pass placement for all its services together, and use no other copy of its volumes. Pure.
 import { runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -14,7 +14,7 @@ import { overlaps } from '#plan/volumes/holds.ts';
 import { type Disks, desiredDisks } from '#plan/volumes/pools.ts';
 import type { Group } from './group.ts';
 
-/** What the next instance of a service runs. */
+/** Returns the revision that the next instance of a service runs. */
 export function nextRevisionOf(
   tables: ClusterTables,
   service: Service,
@@ -27,7 +27,7 @@ export function nextRevisionOf(
   return spec && (recorded ?? { spec });
 }
 
-/** What a group needs on another node. Services without an instance need no room, but must be allowed there. */
+/** Returns the placement requests of a group for another node. Services without an instance need no room, but must be allowed there. */
 function needsOf(context: PlanContext, group: Group) {
   const {
     disks: claims,
@@ -73,7 +73,7 @@ function lackOn(context: PlanContext, use: NodeUse, { all, running, together }: 
   return undefined;
 }
 
-/** The nodes that have another copy of a volume in use, or are about to get one, each with that volume. */
+/** Returns the nodes that have another copy of a volume in use, or are about to get one, each with that volume. */
 function rivalsOf(
   tables: ClusterTables,
   { node, volumes }: Group,
@@ -113,7 +113,7 @@ export function targetCheck(
   };
 }
 
-/** The node that placement prefers among nodes that can take the group. */
+/** Returns the node that placement prefers among nodes that can take the group. */
 export function bestTarget(context: PlanContext, group: Group, nodes: readonly string[]): string | undefined {
   const { all, together } = needsOf(context, group);
   const { driver = together.driver, placement = {} } = all[0] ?? {};
@@ -123,7 +123,7 @@ export function bestTarget(context: PlanContext, group: Group, nodes: readonly s
   return placed.ok ? placed.use.view.id : nodes[0];
 }
 
-/** Keeps the room for a group on its target, and the names of its volumes there, from other instances of this plan. */
+/** Reserves the room for a group on its target, and the names of its volumes there, against other instances of this plan. */
 export function reserve(context: PlanContext, group: Group, node: string): void {
   const { running, together } = needsOf(context, group);
   for (const { resources, service } of running) context.fleet().count(node, service, resources, 1);

@@ -10,7 +10,7 @@ import type { Group } from './group.ts';
 import { ordersOf, ownerOf } from '#plan/volumes/move-record.ts';
 import { nextRevisionOf } from './target.ts';
 
-/** The orders that a move needs in its phase, without their statuses. The phase is over when all are done. */
+/** Returns the orders that a move needs in its phase, without their statuses. The phase is over when all are done. */
 export function transferOrders(tables: ClusterTables, move: Move, group: Group): VolumeOrder[] {
   const existing = ordersOf(tables, move).map(({ record }) => record);
   const [send, receive] = ['send', 'receive'].map((task) => existing.find((order) => order.task === task));
@@ -45,7 +45,7 @@ function volumesToSend(tables: ClusterTables, group: Group): OrderVolume[] {
   );
 }
 
-/** The volumes of a group, each with a service that has written it, and its pool on another node. */
+/** Returns the volumes of a group, each with a service that has written it, and its pool on another node. */
 export function volumesOf(tables: ClusterTables, { records, volumes }: Group): OrderVolume[] {
   return volumes.flatMap((source) => {
     const isSame = (other: string): boolean => (other.startsWith('/') ? normalizePath(other) : other) === source;

@@ -24,14 +24,14 @@ export function stopsStore(voters: readonly Voter[], node: Node): boolean {
   return others.length < voters.length && others.filter(({ isHealthy }) => isHealthy).length <= voters.length / 2;
 }
 
-/** The instances of a service that get calls. */
+/** Returns the instances of a service that get calls. */
 export function readyOf({ instances, liveness }: ClusterTables, service: string): ServiceInstance[] {
   return [...(instances.get(service)?.values() ?? [])].flatMap(({ record }) =>
     record.state === 'ready' && desiredOf(record) === 'running' && !record.job && liveness.has(record.node_id) ? record : [],
   );
 }
 
-/** The services whose ready instances are all among these. */
+/** Returns the services that lose all their ready instances if these stop. */
 export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[]): string[] {
   return [...Map.groupBy(stopped, ({ service }) => service)].flatMap(([service, own]) => {
     const ready = readyOf(tables, service);
@@ -39,14 +39,14 @@ export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[])
   });
 }
 
-/** Those of the instances on a draining node that the controller does not move. A global one leaves only after all others. */
+/** Returns the instances on a draining node that the controller does not move. A global one leaves only after all others. */
 export function stayingOf(tables: ClusterTables, left: readonly LeftOver[]): LeftOver[] {
   const having = (...codes: string[]): LeftOver[] => left.filter((one) => codes.includes(whyStillOnNode(tables, one).reason));
   const held = having('bound', 'no_node', 'unmanaged');
   return held.length === 0 ? [] : [...held, ...having('leaves_last')];
 }
 
-/** Why the reboot of a node can't begin; undefined if it can. */
+/** Returns why the reboot of a node can't begin; undefined if it can. */
 export function rebootRefusal({ liveness, nodes }: ClusterTables, node: Node): PhotonError | undefined {
   const { machine_id: machine, node_id: id, policy } = node;
   const refusal = (code: 'conflict' | 'policy_refused' | 'unsupported', problem: string, next: string): PhotonError =>

@@ -24,7 +24,7 @@ const waiting = (text: string, advice?: string): RebootProgress => ({ state: 'wa
 const done: RebootProgress = { state: 'done', text: 'rebooted' };
 export const cancelled: RebootProgress = { state: 'cancelled', text: 'its reboot was cancelled', act: { cancel: true } };
 
-/** The reboot in the node's record, if it is that of the step. */
+/** Returns the reboot in the node's record, if it belongs to this step. */
 export function rebootOf({ reboot }: Node, step: RebootStep): Reboot | undefined {
   return reboot?.boot_id === step.boot_id ? reboot : undefined;
 }

@@ -86,7 +86,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   return { steps, notes, warnings: [...warnings, ...(fresh.length > 0 ? doubtsAbout(request.voters, all) : [])] };
 }
 
-/** Throws `conflict` if a node that is not among these reboots, or waits for its turn. */
+/** Throws `conflict` if a node other than the named ones is rebooting, or waits for its turn. */
 export function refuseOtherReboot(tables: ClusterTables, named: readonly { node_id: string }[]): void {
   const run = tables.reboot?.record;
   const open = run && run.outcome === undefined && !run.cancelled ? run.steps.slice(run.done) : [];
@@ -98,7 +98,7 @@ export function refuseOtherReboot(tables: ClusterTables, named: readonly { node_
   });
 }
 
-/** Throws if the node should reboot, but can't. */
+/** Returns why a reboot skips a node; undefined if it does not. Throws if the node should reboot, but can't. */
 function whySkipped({ tables }: ClusterSnapshot, { isAll, systems }: RebootRequest, node: Node): string | undefined {
   const { node_id: id, state = 'pending' } = node;
   if (isAll && state === 'pending' && !tables.liveness.has(id)) return 'it has no agent yet';
@@ -114,7 +114,10 @@ function whySkipped({ tables }: ClusterSnapshot, { isAll, systems }: RebootReque
   return undefined;
 }
 
-/** Only the drain shows whether another node has room: the reboot stops then, unless the operator has accepted the service as down. */
+/**
+ * Checks whether an instance could move to another node. Only the drain shows whether one has room: if none has, the reboot stops, unless
+ * the operator has accepted the service's downtime.
+ */
 function canMove(context: PlanContext, { instance, record, service }: LeftOver): boolean {
   const { assignments, services } = context.snapshot.tables;
   const desired = services.get(service)?.record;

@@ -6,18 +6,18 @@ export type Reboot = NonNullable<Node['reboot']>;
 
 export const forbidsReboot = 'the policy of the node does not allow it (policy.reboot)';
 
-/** Whether the node is drained for a reboot, and has not returned yet. */
+/** Checks whether the node is drained for a reboot, and has not returned yet. */
 export function isRebooting({ intent, reboot }: Node): boolean {
   return reboot !== undefined && reboot.phase !== 'returned' && intent === 'draining';
 }
 
-/** The order that an agent must carry out in this boot. Without an id, it could not tell one boot from the next. */
+/** Returns the reboot that an agent must carry out in this boot. None without a boot id, as it could not distinguish two boots. */
 export function orderFor(node: Node, bootId: string): Reboot | undefined {
   const { reboot } = node;
   return isRebooting(node) && reboot?.phase === 'ordered' && reboot.boot_id === bootId && bootId !== 'unknown' ? reboot : undefined;
 }
 
-/** The node as it was before its reboot was requested. */
+/** Returns the node as it was before its reboot was requested. */
 export function withoutReboot(node: Node): Node {
   const { reboot, ...rest } = node;
   if (!reboot || !isRebooting(node) || reboot.intent === 'draining') return rest;
@@ -25,7 +25,7 @@ export function withoutReboot(node: Node): Node {
   return { ...others, ...(reboot.intent !== 'active' && { intent: reboot.intent }) };
 }
 
-/** For the controller. `bootId`: of the node's agent, once that has reported all its instances. */
+/** Advances the reboot in a node's record, for the controller. `bootId`: of the node's agent, once that has reported all its instances. */
 export function advanceReboot(node: Node, bootId: string | undefined): Node {
   const { reboot } = node;
   if (!reboot || reboot.phase === 'returned') return node;

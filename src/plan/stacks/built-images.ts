@@ -9,12 +9,12 @@ import { fullReference, isImageId } from '#plan/images/reference.ts';
 /** In the metadata of a service that runs an image by its id: the name under which it was built. */
 const builtAs = 'photoncloud.built_as';
 
-/** The name of a service's image, for people. */
+/** Returns the name of a service's image for users: for an image id, the name that it was built as. */
 export function imageNameOf({ metadata, run }: Pick<Service, 'metadata' | 'run'>): string | undefined {
   return (isImageId(run?.image ?? '') ? metadata?.[builtAs] : undefined) ?? run?.image;
 }
 
-/** The ids of the images that were last built for these services, by name. Without another build they stay, as with Docker Compose. */
+/** Returns the ids of the images last built for these services, by name. Without another build they stay, as with Docker Compose. */
 export function builtImagesOf(services: readonly Service[]): Map<string, string> {
   return new Map(
     services.flatMap(({ metadata, run }) => {
@@ -24,7 +24,7 @@ export function builtImagesOf(services: readonly Service[]): Map<string, string>
   );
 }
 
-/** The service with the id of its image, if that is among `built`: also if another service builds it. */
+/** Replaces a service's image by its id, if it is among `built`, even if another service builds it. */
 export function withBuiltImage(service: Service, built: ReadonlyMap<string, string>): Service {
   const { metadata, run } = service;
   const [name, image] = [...built].find(([one]) => run?.image !== undefined && fullReference(one) === fullReference(run.image)) ?? [];
@@ -39,8 +39,8 @@ export interface GrantedChange {
 }
 
 /**
- * Whether a grant would cover an image that only the stored records name: a deployer may have written its id there. `built`: the ids of
- * the operator's own builds.
+ * Checks whether a grant would cover an image that only the stored records name: a deployer may have written its id there. `built`: the ids
+ * of the operator's own builds.
  */
 export function grantsUnseenImage({ after, before: { grant, service: stored } }: GrantedChange, built: readonly string[]): boolean {
   const [id] = builtImagesOf([after.service]).values();
@@ -48,7 +48,7 @@ export function grantsUnseenImage({ after, before: { grant, service: stored } }:
   return stored?.run?.image !== id || !isGrantedAsItIs(stored, grant);
 }
 
-/** Whether a node may run a service at some time, if it has the image: also if it is cordoned or full now. */
+/** Checks whether a node could ever run a service if it has the image, even if it is cordoned or full now. */
 export function mayRun(node: Node, service: Service): boolean {
   const { placement = {}, run } = service;
   return run !== undefined && allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !nodePolicyRefusal(node, service);

@@ -1,4 +1,4 @@
-// What `stack deploy` does besides writing the records of its compose files.
+// Decides what `stack deploy` does besides writing records: which records are left over, and which jobs must run.
 // Guarantees: pure. Nothing of another stack is changed, and a policy stays as long as one of its services does.
 import { revisionOf } from '#model/apps/revision.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
@@ -24,7 +24,7 @@ export interface Leftovers {
   policies: MTLSPolicy[];
 }
 
-/** Records of the stack that are not in its compose files any more. `prune`: the leftover services are deleted. */
+/** Returns the stack's records that its compose files no longer have. `prune`: the leftover services are deleted. */
 export function leftoversOf(present: Stack, desired: DesiredStack, { prune }: { prune: boolean }): Leftovers {
   const names = new Set([...desired.services.map(({ name }) => name), ...desired.inactive]);
   const ids = new Set(desired.policies.map(({ policy_id: id }) => id));
@@ -36,7 +36,7 @@ export function leftoversOf(present: Stack, desired: DesiredStack, { prune }: { 
   return { services, policies };
 }
 
-/** The run that other services wait for, or undefined if deploying the job has to start one: its current revision has not succeeded. */
+/** Returns the run that other services wait for; undefined if the deployment must start one, as the current revision has not succeeded. */
 export function currentRun(job: Service, runs: readonly JobRun[]): JobRun | undefined {
   const last = lastRun(runs);
   const isCurrent = last?.revision === undefined || last.revision === revisionOf(job);

@@ -75,7 +75,7 @@ export type Answers = ReadonlyMap<string, readonly ForeignData[]>;
 const machineOf = ({ machine_id: machine, node_id: id }: Node): string => machine ?? `node ${id}`;
 const machinesOf = (nodes: readonly Node[]): number => new Set(nodes.map(machineOf)).size;
 const isPath = (source: string | undefined): boolean => source?.startsWith('/') === true;
-/** No key of Docker Compose gives this spelling, so a later deployment recognizes it. */
+/** Returns a constraint to one node, in a spelling that no Compose key produces, so that a later deployment recognizes it. */
 const pinTo = (node: string): string => `${nodeIdLabel} in (${node})`;
 const originOf = ({ service, source, target }: Mount): string => `${service.stack}:${source ?? `${service.name}:${target}`}`;
 
@@ -109,7 +109,10 @@ export function searchFor(facts: ExistingFacts): { services: Service[]; sources:
   return { services, sources: [...new Set(sources)], relevant, needed };
 }
 
-/** Decides on the answers to `searchFor`. Throws `invalid_argument` if the user must stop a container, or say where the data is. */
+/**
+ * Decides which existing data the services get, from the responses to `searchFor`. Throws `invalid_argument` if the user must stop a
+ * container, or say where the data is.
+ */
 export function decideExisting(facts: ExistingFacts, answers: Answers): Existing {
   const existing: Existing = { taken: new Map(), places: new Map(), desired: [], notes: [] };
   const homes = new Map<Service, Node>();
@@ -253,7 +256,7 @@ function hasAnonymous({ run }: Service): boolean {
   return run?.image_volumes !== undefined || (run?.volumes ?? []).some(({ source }) => volumePrefixOf(source) !== undefined);
 }
 
-/** Only containers and records show them: the image may be unreadable from here. */
+/** Finds a service's anonymous volumes in containers and records, because its image may be unreadable from here. */
 function anonymousMounts(service: Service, facts: ExistingFacts, answers: Answers): Mount[] {
   const { tmpfs = [], volumes = [] } = service.run ?? {};
   const prefix = originOf({ service, target: '', isWritten: true });

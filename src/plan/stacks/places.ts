@@ -82,20 +82,20 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
   return kind === 'other' ? { state: 'none' } : { state: 'new', place: volumeOf(kind === 'file' ? base + fileSuffix : base) };
 }
 
-/** A new volume with its content. A read-only directory gets another volume with each change, so that instances change one by one. */
+/** Returns a new volume with its content. A read-only directory gets a new volume with each change, so that instances update in turn. */
 export function withContent(place: Place, { isWritten }: RelativePath, content: string): Place {
   return { ...place, source: isWritten ? place.source : `${place.source}.sha-${content.slice(0, 32)}`, content };
 }
 
-/** The nodes that may run a service with this path. */
+/** Returns the nodes that may run a service with this path. */
 export function nodesFor({ path }: RelativePath, facts: PlaceFacts): string[] {
   const users = usersOf(path, facts);
   return facts.nodes.filter((node) => users.some((service) => mayRun(service, node, facts))).map(({ node_id: id }) => id);
 }
 
 /**
- * The volumes of `unsent`, which has the name of each path by its volume, that these changes add to a grant. An operator expects that a
- * granted service reads the local files, but a deployer may have written others.
+ * Returns the volumes of `unsent` (path names by volume) that these changes add to a grant. An operator expects that a granted service
+ * reads the local files, but a deployer may have written others.
  */
 export function newlyGranted(
   unsent: ReadonlyMap<string, string>,
@@ -133,14 +133,17 @@ function mayBeBeside({ isWritten, path }: RelativePath, here: readonly Node[], f
   return here.some((node) => isAllowed(node) && users.every((service) => mayRun(service, node, facts)));
 }
 
-/** A deployer can write any record. An operator's deployment must take no place from it that the service's grant does not cover. */
+/** Checks whether an operator's deployment may take places from a record. A deployer can write any record, so its grant must cover them. */
 export function isTrusted(service: Service, grants: readonly Grant[]): boolean {
   const grant = grants.find((one) => one.service === service.name);
   const workload = workloadOfService(service, reservedBy(grants));
   return workload.access.length > 0 ? requestGap(grant, service, workload) === undefined : !grant;
 }
 
-/** Volume records come first: an operator who moves data writes its node there. `base`: how the name of a volume of this origin begins. */
+/**
+ * Looks up where earlier deployments put a path. Volume records come first: an operator who moves data writes its node there. `base`: the
+ * prefix of this origin's volume names.
+ */
 function recordedOf(path: string, { base, origin }: { origin: string; base: string }, facts: PlaceFacts) {
   const { grants, nodes, present, volumes: records } = facts;
   const users = usersOf(path, facts).map(({ name }) => name);
@@ -180,7 +183,7 @@ function recordedOf(path: string, { base, origin }: { origin: string; base: stri
   };
 }
 
-/** Several agents may run on one machine. */
+/** Returns the constraint that allows only these nodes. Several agents may run on one machine. */
 export function constraintFor(nodeIds: readonly string[]): Pick<Place, 'constraint'> {
   const ids = [...new Set(nodeIds)].sort();
   if (ids.length === 0) return {};

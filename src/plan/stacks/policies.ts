@@ -5,7 +5,7 @@ import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { Environment, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 
-/** Whether any call can reach the service. */
+/** Checks whether any call can reach the service. */
 export function isCalled(service: Service): boolean {
   return hasEveryPort(service) || calledProtocolOf(service) !== undefined;
 }
@@ -14,7 +14,7 @@ export function policyIdOf(source: string, target: string): string {
   return shortened(`${source}-to-${target}`, 63);
 }
 
-/** The policy that allows these calls; none if nothing can call the target. */
+/** Returns the policy that allows these calls; none if nothing can call the target. */
 export function allowing(source: Service, target: Service, environment: Environment): MTLSPolicy[] {
   if (!isCalled(target)) return [];
   const names = { source_service: source.name, target_service: target.name };
@@ -22,7 +22,7 @@ export function allowing(source: Service, target: Service, environment: Environm
   return [{ policy_id: policyIdOf(source.name, target.name), environment, ...names, access: 'allow', ...owner }];
 }
 
-/** The policies in both directions between the services of a stack and those of other stacks. */
+/** Returns the policies in both directions between the services of a stack and those of other stacks. */
 export function policiesBetween(own: readonly Service[], others: readonly Service[], environment: Environment): MTLSPolicy[] {
   return own.flatMap((one) => {
     const joined = new Set(joinedNetworksOf(one));

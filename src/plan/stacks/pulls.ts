@@ -32,13 +32,13 @@ export interface Pull {
   unchecked?: { problem: string; advice: string | undefined; isFatal: boolean };
 }
 
-/** The service with the pin of its stored record, if that is for the same tag. */
+/** Returns the service with the pin of its stored record, if that is for the same tag. */
 export function withStoredPin(service: Service, stored: Service | undefined): Service {
   const pin = stored?.run?.pinned_image;
   return pin === undefined ? service : withPin(service, pinnedDigestOf({ ...service.run, pinned_image: pin }));
 }
 
-/** The image that the service has for its tag. Undefined if it has none yet; without `digest` if each node has chosen one. */
+/** Returns the image that the service has for its tag. Undefined if it has none yet; without `digest` if each node has chosen one. */
 function currentOf({ desired, grant, revisions, stored }: PullFacts): { digest: string | undefined } | undefined {
   if (!stored?.run || stored.run.image !== desired.run?.image) return undefined;
   const recorded = requestedRecordOf(stored, revisions);
@@ -48,7 +48,7 @@ function currentOf({ desired, grant, revisions, stored }: PullFacts): { digest: 
   return chosen === undefined ? undefined : { digest: isTagged(chosen) ? undefined : chosen };
 }
 
-/** Whether the deployment would grant an image that no operator has chosen. */
+/** Checks whether the deployment would grant an image that no operator has chosen. */
 function isUnseen({ grant, needsGrant, stored }: PullFacts): boolean {
   return needsGrant && !grant?.later_revisions && !(stored && isGrantedAsItIs(stored, grant));
 }
@@ -60,7 +60,7 @@ function whyKept(facts: PullFacts): string | undefined {
   return holdsDatabase(desired) ? 'it is a database' : needsGrant ? 'it has a grant' : undefined;
 }
 
-/** The tag about which `decidePull` needs the answer of the registry. */
+/** Returns the tag that must be resolved at the registry before `decidePull` can decide. */
 export function tagToAsk(facts: PullFacts): string | undefined {
   return facts.policy === 'never' && currentOf(facts) && !isUnseen(facts) ? undefined : registryTagOf(facts.desired);
 }
@@ -96,7 +96,7 @@ function isSameRevision({ desired, stored }: PullFacts): boolean {
   return stored !== undefined && revisionOf(stored) === revisionOf(desired);
 }
 
-/** The desired service, so that it runs this digest. */
+/** Returns the desired service, changed so that it runs this digest. */
 function running(facts: PullFacts, digest: string | undefined): Service {
   const { desired, grant, revisions } = facts;
   if (digest === undefined) return desired;

@@ -1,13 +1,13 @@
-// Which services `stack rollback` returns to which revision. Pure.
+// Decides which services `stack rollback` rolls back, and to which revision. Pure.
 // Guarantees: only those that the last update of the stack changed, so that a database never returns to its version of months ago.
 import type { Service } from '#model/core/generated.ts';
 
-/** The number of the last deployment that changed a revision; 0 if there was none. */
+/** Returns the number of the last deployment that changed a revision; 0 if there was none. */
 export function lastUpdateOf(services: readonly Service[]): number {
   return Math.max(0, ...services.map(({ last_update: update }) => update?.number ?? 0));
 }
 
-/** The services that this deployment changed, each with the revision that it had before. */
+/** Returns the services that this deployment changed, each with the revision that it had before. */
 export function rollbackTargets(services: readonly Service[]): { service: Service; revision: string }[] {
   const last = lastUpdateOf(services);
   return services.flatMap((service) => {

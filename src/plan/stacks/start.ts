@@ -2,7 +2,7 @@
 import { dependenciesOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
 
-/** The named services, and the stopped ones for which they wait, also through other stopped ones. */
+/** Returns the named services, and the stopped ones for which they wait, also through other stopped ones. */
 export function withStoppedDependencies(named: readonly Service[], all: readonly Service[]): Service[] {
   const found = new Map(named.map((one) => [one.name, one]));
   for (const service of found.values())

@@ -10,17 +10,17 @@ import type { Act } from '#plan/core/cluster/actions.ts';
 /** Digest that the first record of a chain has as its previous one. */
 export const noRecord = '0'.repeat(64);
 
-/** Id of a writer, derived from its public key (SubjectPublicKeyInfo in DER), so that no other key can use it. */
+/** Derives a writer's id from its public key (SubjectPublicKeyInfo in DER), so that no other key can use it. */
 export function writerOf(publicKeyInfo: Uint8Array): string {
   return createHash('sha256').update(publicKeyInfo).digest('hex').slice(0, 32);
 }
 
-/** A sequence number as it appears in keys: ten digits, so that keys sort by it. */
+/** Formats a sequence number as it appears in keys: ten digits, so that keys sort by it. */
 export function formatSeq(seq: number): string {
   return String(seq).padStart(10, '0');
 }
 
-/** Texts of the records for some actions, in order. The first one follows record `after`. */
+/** Returns the texts of the audit records for some actions, in order. The first one follows record `after`. */
 export function appendActs(writer: string, after: { seq: number; sha256: string }, acts: readonly Act[], nowMs: number): string[] {
   let { seq, sha256: previous } = after;
   return acts.map(({ actor, action, subject, result, reason, count, changed }) => {
@@ -43,17 +43,17 @@ export function appendActs(writer: string, after: { seq: number; sha256: string 
   });
 }
 
-/** Texts from other programs can have any length; the fields of a record can't. */
+/** Truncates a text to fit a field of a record: texts from other programs can have any length. */
 function cut(text: string): string {
   return text.length > 512 ? `${text.slice(0, 511).toWellFormed()}…` : text.toWellFormed();
 }
 
-/** The bytes that a writer signs. */
+/** Returns the bytes that a writer signs. */
 export function signedText(clusterId: string, head: Pick<AuditHead, 'writer' | 'first_seq' | 'seq' | 'sha256'>): Buffer {
   return Buffer.from([clusterId, head.writer, head.first_seq ?? formatSeq(1), head.seq, head.sha256].join('\n'));
 }
 
-/** Whether the head is signed with its writer's key. */
+/** Checks whether the head is signed with its writer's key. */
 export function isSigned(clusterId: string, head: AuditHead): boolean {
   const der = Buffer.from(head.public_key, 'base64url');
   if (writerOf(der) !== head.writer) return false;
@@ -67,17 +67,17 @@ export function isSigned(clusterId: string, head: AuditHead): boolean {
 
 const witnessedAction = 'chain_witnessed';
 
-/** Records the current end of another writer's chain, so that removing records there requires a change of this chain too. */
+/** Returns an action that records the end of another writer's chain, so that removing records there requires changing this chain too. */
 export function chainWitnessedAct(actor: string, { writer, seq, sha256 }: AuditHead): Act {
   return { actor, action: witnessedAction, subject: `chain/${writer}`, result: 'done', reason: `${seq} ${sha256}` };
 }
 
-/** Whether a record only confirms the heads of other chains. */
+/** Checks whether a record only confirms the heads of other chains. */
 export function isWitnessRecord({ action }: Pick<AuditRecord, 'action'>): boolean {
   return action === witnessedAction;
 }
 
-/** Digests that these records witness, by chain and record number. */
+/** Returns the digests that these records witness, by chain and record number. */
 export function witnessedDigests(records: Iterable<AuditRecord>): Map<string, Map<number, string>> {
   const chains = new Map<string, Map<number, string>>();
   for (const record of records) {
@@ -123,7 +123,7 @@ export interface StoredChain {
   witnessed?: ReadonlyMap<number, string>;
 }
 
-/** The faults of a chain, from its newest record to its oldest. Empty if the chain is intact. */
+/** Verifies a chain and returns its faults, from the newest record to the oldest. Empty if the chain is intact. */
 export function verifyChain(clusterId: string, { writer, head, records, witnessed = new Map() }: StoredChain): Finding[] {
   const findings: Finding[] = [];
   const addFault = (fault: Fault, first: number, last = first): void => void findings.push({ writer, fault, seq: { first, last } });

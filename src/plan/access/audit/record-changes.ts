@@ -13,7 +13,7 @@ const mostChanges = 32;
 const longest = 256;
 const hidden = '(hidden)';
 
-/** The changes as short texts, limited in number, and without the values of environment variables. */
+/** Returns the changes as short texts, limited in number, and without the values of environment variables. */
 export function auditedChanges(fields: readonly ChangedField[]): AuditedChanges {
   const changes = fields.slice(0, mostChanges).map(({ path, before, after }) => {
     const text = (value: unknown): string => {
@@ -29,7 +29,7 @@ export function auditedChanges(fields: readonly ChangedField[]): AuditedChanges 
   return { changes, ...(fields.length > mostChanges && { more_changes: fields.length - mostChanges }) };
 }
 
-/** A label may be named `env` too, but is a text. */
+/** Checks whether a field holds environment variables. A label may be named `env` too, but its value is a text. */
 function isVariables(name: string, value: unknown): boolean {
   return name === 'env' && typeof value === 'object';
 }

@@ -26,7 +26,7 @@ END { if (count != expected) { print "the dump has " count + 0 " of " expected "
 
 const quoted = (column: string): string => `char(96), replace(${column}, char(96), repeat(char(96), 2)), char(96)`;
 
-/** Compares a column with the current database. The first comparison limits the server's search, but may ignore case. */
+/** Returns SQL that compares a column with the current database. The first comparison limits the search, but may ignore case. */
 const isCurrent = (column: string): string => `${column} = database() AND hex(${column}) = hex(database())`;
 
 /**

@@ -46,5 +46,5 @@ const uncheckable = [
   /^it has a computed index$|^its journal is no regular file$|unable to open database/,
 ];
 
-/** Whether the error of `check` proves no damage: the node's SQLite may be missing, or lack an extension or a feature of the app's. */
+/** Checks whether an error of `check` leaves open if there is damage: the node's SQLite may be missing, or lack a feature of the app's. */
 export const isUncheckable = (error: string): boolean => uncheckable.some((pattern) => pattern.test(error));

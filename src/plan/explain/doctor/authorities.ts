@@ -32,7 +32,7 @@ export function checkDirectory({ authorities }: StoreFacts, directory: Known<Dir
 /** No certificate outlives its issuer, so the next CA must sign before the lifetimes of new certificates get short. */
 const rotateBeforeMs = 2 * leafLifetimeMs;
 
-/** Fails for an expired CA that is not retired, and warns if one expires soon. */
+/** Checks the expiry of the CAs: fails for an expired CA that is not retired, and warns if one expires soon. */
 export function checkExpiry({ authorities }: StoreFacts, nowMs: number): Finding[] {
   const inUse = isKnown(authorities) ? unretired(authorities.value).length : 1;
   const troubles = troublesOf(authorities, (record) => expiryTroubles(record, nowMs));

@@ -44,7 +44,7 @@ export function checkCertificatesInUse({ nowMs, store }: DoctorFacts, agent: Age
 
 type HolderRecords = Pick<StoreFacts, 'alive' | 'assigned' | 'issued' | 'nodeCertificates'>;
 
-/** The certificates that have expired or were not renewed in time, by the records alone. */
+/** Finds the certificates that have expired or were not renewed in time, using only the records. */
 export function renewalTroubles(records: HolderRecords, nowMs: number): Trouble[] {
   const held = heldElsewhere(records, undefined);
   return isKnown(held) ? timeTroubles(held.value, nowMs) : [];
@@ -65,7 +65,7 @@ function timeTroubles(held: readonly Held[], nowMs: number): Trouble[] {
   ];
 }
 
-/** The latest end of a renewal without problems. */
+/** Returns the time by which a normal renewal of the certificate has finished. */
 function renewedBy({ notBefore, notAfter }: Held): number {
   return renewalAt({ notBefore, notAfter }, 0) + (notAfter - notBefore) / 30;
 }
@@ -95,7 +95,7 @@ function heldHere(agent: AgentFacts): Held[] {
   return ownedCertificates(agent).map(({ who, holder, certificate }) => ({ ...certificate, who, nodeId, ofNode: holder.kind === 'node' }));
 }
 
-/** Certificates of live nodes, as other nodes renew nothing. */
+/** Returns the certificates in use on live nodes. Other nodes renew nothing. */
 function heldElsewhere({ alive, assigned, issued, nodeCertificates }: HolderRecords, here: string | undefined): Known<Held[]> {
   if (!isKnown(alive)) return alive;
   if (!isKnown(assigned)) return assigned;

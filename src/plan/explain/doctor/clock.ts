@@ -46,7 +46,7 @@ export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
   return checkFindings('clock', [...own, ...others], 1, 'this clock agrees with those of the live nodes');
 }
 
-/** `aheadMs`: how far this clock is ahead of the others. */
+/** Returns a problem if this clock differs too much. `aheadMs`: how far it is ahead of the others. */
 function offsetTrouble(aheadMs: number): Trouble | undefined {
   if (Math.abs(aheadMs) < toleratedMs) return undefined;
   const reason = reasonOf('clock_differs', { by: span(aheadMs), direction: aheadMs > 0 ? 'ahead of' : 'behind' });

@@ -42,7 +42,7 @@ const beyondNode = {
   next: 'nothing on this machine; to check those, run photoncloud-ctl doctor as an operator',
 };
 
-/** The findings of the topics. A check whose facts are unknown never passes. */
+/** Runs the checks of the requested topics and returns their findings. A check whose facts are unknown never passes. */
 export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[] {
   const { agent, store } = facts;
   const broken = store.broken.map((key) => troubleOf(reasonOf('record_skipped', { key })));

@@ -16,24 +16,24 @@ export function fail(reason: Reason, about?: Partial<About>): Trouble {
   return { ...troubleOf(reason, about), result: 'fail' };
 }
 
-/** The warning for a check whose facts could not be read. */
+/** Returns the warning for a check whose facts could not be read. */
 export function notChecked({ unknown, next }: Unknown): Trouble {
   return { result: 'warn', message: `not checked: ${unknown}`, advice: next };
 }
 
-/** The distinct problems of a check, or one line if there are none; nothing if there was nothing to check. */
+/** Returns the findings of a check: its distinct problems, or else one line that it passed. Empty if there was nothing to check. */
 export function checkFindings(check: string, troubles: readonly (Trouble | undefined)[], count: number, well: string): Finding[] {
   const found = new Map(troubles.flatMap((one) => (one === undefined ? [] : [[one.message, one]])));
   if (found.size > 0) return [...found.values()].map(({ result, message, advice }) => ({ check, result, message, advice }));
   return count === 0 ? [] : [{ check, result: 'pass', message: well }];
 }
 
-/** The problems that follow from a fact, or the report that it is unknown. */
+/** Runs a check on a fact and returns its problems, or a warning if the fact is unknown. */
 export function troublesOf<T>(fact: Known<T>, check: (value: T) => (Trouble | undefined)[]): (Trouble | undefined)[] {
   return isKnown(fact) ? check(fact.value) : [notChecked(fact)];
 }
 
-/** A duration in words. */
+/** Formats a duration in words, such as `3 hours`. */
 export function span(ms: number): string {
   const seconds = Math.round(Math.abs(ms) / 1000);
   const [unit, size] = (

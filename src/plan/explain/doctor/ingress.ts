@@ -34,7 +34,7 @@ export interface IngressFacts {
 /** No route can have this name. */
 export const unroutedHost = '_doctor';
 
-/** The ports of Caddy at the node's address. */
+/** Returns the HTTP and HTTPS ports of Caddy at the node's address. */
 export function portsOf({ caddy, ip }: Node): { plain: number | undefined; secure: number | undefined } {
   const ports = (caddy?.listen ?? []).flatMap((address) => {
     const [, host = '', port] = /^\[?(.*?)\]?:([0-9]{1,5})$/.exec(address) ?? [];
@@ -44,13 +44,13 @@ export function portsOf({ caddy, ip }: Node): { plain: number | undefined; secur
   return { plain: ports.find((port) => secure === undefined || port === installPorts.routes), secure };
 }
 
-/** The host name to ask for: a wildcard gets a label. */
+/** Returns the host name with which to test a route: a wildcard is replaced by a label. */
 export const sampleOf = (host: string): string => host.replace('*', 'photoncloud-doctor');
 
-/** Whether the response is the one of our Caddy for a request without a route. */
+/** Checks whether a response is the one that our Caddy gives to a request without a route. */
 export const isUnrouted = (answer: RouteAnswer): boolean => 'status' in answer && answer.code === noRoute;
 
-/** One line for each node whose routes all work, else one for each problem. */
+/** Checks the routes of ingress nodes. Returns one finding for each node whose routes all work, else one for each problem. */
 export function checkIngress(facts: Known<readonly IngressFacts[]>): Finding[] {
   if (!isKnown(facts)) return checkFindings('routes', [notChecked(facts)], 0, '');
   const serving = facts.value.filter(({ table }) => table.routes.length > 0);

@@ -22,7 +22,7 @@ export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: M
   ];
 }
 
-/** `isIsolated`: the agent's rules close the ports of its containers, whatever Docker's version. */
+/** Checks Docker's settings and versions. `isIsolated`: the agent's rules close the ports of containers, whatever Docker's version. */
 function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Finding[] {
   const count = isKnown(dockerd) && !dockerd.value ? 0 : 1;
   const restarts = troublesOf(dockerd, (engine) => [engine?.liveRestore === false ? troubleOf(reasonOf('live_restore_off')) : undefined]);

@@ -7,7 +7,7 @@ import type { MachineFacts, Packets } from './facts.ts';
 import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
-/** With what the agent of this machine reports about names. */
+/** Checks the network of this machine's containers, including the name problems that its agent reports. */
 export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<readonly Node[]>, nodeId: string): Finding[] {
   const untried = trial
     ? troublesOf(trial, (one) => [
@@ -49,7 +49,7 @@ function checkRules(isolation: MachineFacts['isolation']): Finding[] {
   return checkFindings('packet_filter', troubles, count, "the agent's rules are in the packet filter");
 }
 
-/** No rule can name a bridge that the agent does not find. */
+/** Adds the cause to a problem if the agent does not find the bridge: then no firewall rule can name it. */
 function withCause({ hasBridge }: Packets, trouble: Trouble): Trouble {
   const { advice, message } = troubleOf(reasonOf('bridge_unknown'));
   return hasBridge ? trouble : { ...trouble, message: `${trouble.message}: ${message}`, advice };

@@ -5,7 +5,7 @@ import { type OsFacts, rebootCauses } from '#plan/reboots/os.ts';
 import { notChecked, troubleOf } from './finding.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 
-/** One finding for each node. */
+/** Checks whether nodes need a reboot, and returns one finding for each node. */
 export function checkOs(nodes: ReadonlyMap<string, Known<OsFacts>>): Finding[] {
   return [...nodes].map(([node, facts]) => {
     if (!isKnown(facts)) return { check: 'os', ...notChecked(facts) };

@@ -13,7 +13,7 @@ export interface OwnedCertificate {
   certificate: OwnCertificate;
 }
 
-/** The readable certificates of this node and its services. */
+/** Returns the readable certificates of this node and its services. */
 export function ownedCertificates({ holders }: AgentFacts): OwnedCertificate[] {
   return holders.flatMap((holder) => {
     const { certificate } = holder;

@@ -30,7 +30,7 @@ export interface PathFacts {
   mtu: PathMtu | keyof typeof mtuGaps;
 }
 
-/** Undefined if the fields are not those of `PathFacts`. */
+/** Parses `PathFacts` from a response; undefined if its fields do not fit. */
 export function parsePathFacts({ mtu, node_id, ports }: Record<string, unknown>): PathFacts | undefined {
   const isKey = (table: object, key: unknown): boolean => typeof key === 'string' && Object.hasOwn(table, key);
   const sizes: Partial<PathMtu> = Object(mtu);
@@ -40,7 +40,7 @@ export function parsePathFacts({ mtu, node_id, ports }: Record<string, unknown>)
   return typeof node_id === 'string' && hasMtu && hasPorts ? ({ node_id, ports, mtu } as PathFacts) : undefined;
 }
 
-/** The nodes that each node tries: all others, or some at even distances in the list, so that every node is also a target. */
+/** Chooses the peers that each node tests: all others, or some at even distances in the list, so that every node is also a target. */
 export function choosePeers(nodes: readonly string[]): Map<string, string[]> {
   const others = nodes.length - 1;
   const each = Math.min(others, Math.max(2, Math.floor(mostPairs / nodes.length)));
@@ -95,7 +95,7 @@ export function checkPairs(nodes: PairFacts): Finding[] {
   ];
 }
 
-/** An echo has the same size on its way back, so both directions give one finding. */
+/** Returns the MTU problem between two nodes, if any. An echo has the same size on its way back, so both directions give one finding. */
 function mtuTrouble({ from, mtu, node_id: to }: PathFacts & { from: string }): Trouble | undefined {
   if (typeof mtu === 'string') {
     const { next, unknown } = mtuGaps[mtu];

@@ -15,7 +15,7 @@ export function checkStore(store: StoreFacts): Finding[] {
   return [...checkTrust(store), ...checkUse(store)];
 }
 
-/** A client that may not read the controllers learns that from `store_trust`. */
+/** Checks the backups of the cluster. A client that may not read the controllers learns that from `store_trust`. */
 export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, nowMs: number): Finding[] {
   const all = isKnown(controllers) ? controllers.value : [];
   const backups = all.flatMap(({ backup }) => backup ?? []);
@@ -26,7 +26,10 @@ export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, n
   return checkFindings('backup', troubles, backups.length, `${how} the backup of the cluster from ${at}`);
 }
 
-/** A node may not read the record. A sealed cluster is a warning: it is the expected state after a restart or a restore. */
+/**
+ * Checks that controllers have the master key; skipped on a node, which may not read the record. A sealed cluster is only a warning: it is
+ * the expected state after a restart or a restore.
+ */
 export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts): Finding[] {
   if (!masterKeys || isNode || !isKnown(controllers)) return [];
   const troubles = troublesOf(masterKeys, (record) =>
@@ -61,7 +64,7 @@ function checkUse({ access, nodes, people, isOwn, isNode }: StoreFacts): Finding
   ];
 }
 
-/** A client that may not read the nodes learns that from other checks. */
+/** Checks that the store has space and accepts writes. A client that may not read the nodes learns that from other checks. */
 function checkSpace(access: StoreAccessFacts, nodes: StoreFacts['nodes']): Finding[] {
   const suspensions = (isKnown(nodes) ? nodes.value : []).map((record) => {
     const [node, condition] = [record.node_id, suspensionOf(record)];
@@ -80,7 +83,7 @@ export function spaceTroubles(access: StoreAccessFacts): Trouble[] {
   ].filter((one) => one !== undefined);
 }
 
-/** Only an administrator may list all people. */
+/** Lists the users with access to the store, as a finding. Only an administrator may list all of them. */
 function checkPeople(people: StoreFacts['people']): Finding[] {
   const all = isKnown(people) ? people.value : [];
   const list = all.map(({ user, role }) => `${user} (${role})`).join(', ');

@@ -1,11 +1,11 @@
-// Words an alert for each kind of receiver.
+// Formats an alert for each kind of receiver.
 // Guarantees: pure. Text from nodes and apps reaches no header, starts no line and is no markup; each message has a bounded length.
 import { count } from '#model/core/count.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 
 type Alert = NonNullable<AlertState['pending']>;
 
-/** One line without control and invisible characters. */
+/** Shortens a text to one line without control and invisible characters. */
 export function plainText(text: string, longest: number): string {
   const line = text.replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, ' ');
   return (line.length > longest ? `${line.slice(0, longest - 1)}…` : line).toWellFormed();
@@ -13,7 +13,7 @@ export function plainText(text: string, longest: number): string {
 
 const isTest = (alert: Alert): boolean => alert.firing_count + alert.resolved_count === 0;
 
-/** Has only the cluster's id and numbers. */
+/** Returns the title of an alert. Its only variable parts are the cluster's id and numbers. */
 export function alertTitle(cluster: string, alert: Alert): string {
   const { firing, firing_count: started, resolved_count: ended } = alert;
   const critical = firing[0]?.severity === 'critical' ? 'CRITICAL, ' : '';
@@ -36,7 +36,7 @@ export function alertText(alert: Alert): string {
   return `${isTest(alert) ? 'Alerts reach this channel.\n' : shown.join('')}${rest}id ${alert.id}`;
 }
 
-/** The POST request for a webhook. */
+/** Returns the POST request for a webhook. */
 export function webhookRequest(
   format: Exclude<AlertChannel['format'], 'email'>,
   cluster: string,

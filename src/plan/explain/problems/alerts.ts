@@ -46,7 +46,7 @@ const lasting: ReadonlySet<string> = new Set<ReasonCode>([
   'invalid_record',
 ]);
 
-/** Problems with one key are one incident: an app that crashes has another reason at each step. */
+/** Returns the key of a problem's incident. Several reasons share one, because a crashing app has another reason at each step. */
 function keyOf({ reason, subject }: ClusterProblem): string {
   if (subject.startsWith('service/') && !lasting.has(reason)) return recordOfSubject(subject);
   if (subject.startsWith('node/') && absences.has(reason)) return `${subject} lost`;
@@ -54,7 +54,7 @@ function keyOf({ reason, subject }: ClusterProblem): string {
   return reason === 'invalid_record' && !/^(service|node)\//.test(subject) ? reason : `${recordOfSubject(subject)} ${reason}`;
 }
 
-/** The most severe problem of each key. */
+/** Groups problems into incidents, and returns the most severe problem of each. */
 function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firing> {
   const found = new Map<string, Firing>();
   const counts = new Map<string, number>();
@@ -78,7 +78,7 @@ function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firi
   return found;
 }
 
-/** The next memory and state. The state is the same object unless it has a new pending alert. */
+/** Plans a channel's next alert, and returns the new memory and state. The state is the same object unless it has a new pending alert. */
 export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state'> {
   const { channel, id, monotonicMs: now, nowMs, state } = input;
   const delayMs = 1000 * channel.delay_s;
@@ -120,15 +120,15 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
   return { memory: { ...memory, alertMs: now }, state: { ...state, open: [...open.values()], pending } };
 }
 
-/** What to send now: a requested test, which lists nothing, or else the pending alert. */
+/** Returns the alert to send now: a requested test, which lists nothing, or else the pending alert. */
 export function nextAlert({ test_id: id }: AlertChannel, state: AlertState, isRetryDue: boolean, nowMs: number): Alert | undefined {
   if (id === undefined || id === state.test_id) return isRetryDue ? state.pending : undefined;
   return { id, at: timestamp(nowMs), firing: [], firing_count: 0, resolved: [], resolved_count: 0 };
 }
 
 /**
- * What to try if the attempt after this many failures fails too. A deployer or a node can choose words that a spam filter refuses, and the
- * pending alert holds back all later ones.
+ * Returns an alert without its texts, as a fallback after many failed attempts. A deployer or a node can choose words that a spam filter
+ * refuses, and the pending alert holds back all later ones.
  */
 export function withoutTexts(alert: Alert, failures: number): Alert | undefined {
   if (failures < 6 || alert.firing.length === 0) return undefined;
@@ -136,7 +136,7 @@ export function withoutTexts(alert: Alert, failures: number): Alert | undefined 
   return { ...alert, firing: alert.firing.map((one) => ({ ...one, ...texts })) };
 }
 
-/** The state after an attempt. `problem`: why it failed. */
+/** Returns a channel's state after an attempt to send an alert. `problem`: why the attempt failed. */
 export function afterAttempt(
   { failure, pending, ...state }: AlertState,
   { id }: Alert,
@@ -152,7 +152,7 @@ export function afterAttempt(
   };
 }
 
-/** The pause after this many failed attempts. */
+/** Returns the pause after this many failed attempts. */
 export function retryPauseMs(failures: number): number {
   return failures === 0 ? 0 : Math.min(300_000, 5000 * 2 ** (failures - 1));
 }

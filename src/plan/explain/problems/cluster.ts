@@ -19,7 +19,7 @@ function ofTroubles(subject: string, troubles: readonly Trouble[]): ClusterProbl
   );
 }
 
-/** Its space, and why programs do not trust it, according to controllers and to the previous meta record. */
+/** Finds the store's problems: lack of space, and why it is not trusted, according to controllers and the previous meta record. */
 export function storeProblems({ access, all, previousMeta }: ProblemFacts): ClusterProblem[] {
   const [meta] = validRecordsOf(all, 'cluster');
   const reported: ExplainedReason[] = validRecordsOf(all, 'controller').flatMap(({ distrust }) => distrust ?? []);
@@ -31,7 +31,7 @@ export function storeProblems({ access, all, previousMeta }: ProblemFacts): Clus
   return [...ofTroubles('store', access ? spaceTroubles(access) : []), ...frozen.values()];
 }
 
-/** Missing controllers, their master keys and backups, and machines that wait for them. */
+/** Finds missing controllers, problems with their master keys and backups, and machines that wait for them. */
 export function controllerProblems(facts: ProblemFacts): ClusterProblem[] {
   const { all, leader, nowMs, waiting } = facts;
   const controllers = validRecordsOf(all, 'controller');
@@ -44,7 +44,7 @@ export function controllerProblems(facts: ProblemFacts): ClusterProblem[] {
   ].map((reason) => problemOf('cluster', explainReason(reason)));
 }
 
-/** Nodes with a member of the store but no controller. A store without any controller beside it is the operator's own. */
+/** Returns the nodes with a store member but no controller. Empty if no member has a controller: then the store is the operator's own. */
 function withoutController({ access, all }: ProblemFacts): string[] {
   const hostOf = (url: string): string | undefined => /^https?:\/\/\[?([^/]*?)\]?(?::\d+)?$/.exec(url)?.[1];
   const served = new Set(validRecordsOf(all, 'controller').flatMap(({ api }) => api.map(hostOf)));
@@ -53,7 +53,7 @@ function withoutController({ access, all }: ProblemFacts): string[] {
   return validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (members.has(ip) && !served.has(ip) ? id : []));
 }
 
-/** The CA, and the certificates of living nodes and their services. */
+/** Finds the problems of the CA, and of the certificates of live nodes and their services. */
 export function certificateProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const records = {
     alive: { value: new Set(byId(all, 'liveness').keys()) },
@@ -67,7 +67,7 @@ export function certificateProblems({ all, nowMs }: ProblemFacts): ClusterProble
 /** The operator needs this long to get a certificate that nothing renews. */
 const replaceBeforeMs = 14 * 86_400_000;
 
-/** The certificates of host names. */
+/** Finds the problems of the HTTPS certificates of host names. */
 export function hostProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const stacks = new Map(
     validRecordsOf(all, 'service-status').flatMap(({ hosts }) => hosts?.names.map((name) => [name, hosts.stack]) ?? []),
@@ -82,7 +82,7 @@ export function hostProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   });
 }
 
-/** Channels that do not get their alerts. */
+/** Finds the channels to which alerts could not be sent. */
 export function channelProblems({ all }: ProblemFacts): ClusterProblem[] {
   const channels = byId(all, 'alert-channel');
   return validRecordsOf(all, 'alert-state').flatMap(({ failure, name: channel }) =>

@@ -1,4 +1,4 @@
-// One thing that is wrong now, and how severe it is.
+// Builds and sorts the problems of a cluster, each with its subject, reason, advice and severity.
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { ClusterMeta, ReasonDetails } from '#model/core/generated.ts';
 import { type About, severities, type Severity } from '#model/core/reason-row.ts';
@@ -40,7 +40,7 @@ export interface ProblemFacts {
   stacks?: readonly string[] | undefined;
 }
 
-/** The problem with the advice and the usual severity of its reason. */
+/** Builds a problem from a reason, with that reason's advice and usual severity. */
 export function problemOf(subject: string, explained: ExplainedReason, about: Partial<About> = {}): ClusterProblem {
   const { details, message, reason, since } = explained;
   return {
@@ -54,12 +54,12 @@ export function problemOf(subject: string, explained: ExplainedReason, about: Pa
   };
 }
 
-/** For sorting: the more severe one first. */
+/** Compares two problems so that the more severe one sorts first. */
 export function bySeverity(a: { severity: Severity }, b: { severity: Severity }): number {
   return severities.indexOf(a.severity) - severities.indexOf(b.severity);
 }
 
-/** For `service/web slot 1`: `service/web`. */
+/** Drops the slot from a subject: `service/web slot 1` becomes `service/web`. */
 export function recordOfSubject(subject: string): string {
   return subject.replace(/ slot \d+$/, '');
 }

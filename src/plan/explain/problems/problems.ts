@@ -65,7 +65,7 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   return [...found.values()].sort(bySeverity);
 }
 
-/** Invalid records, and unknown fields and keys. */
+/** Finds invalid records, and unknown fields and keys. */
 function recordProblems({ all, strays }: ProblemFacts): ClusterProblem[] {
   const ofRecords = all.flatMap((found) => {
     if (found.ok && found.entry.unknown.length === 0) return [];

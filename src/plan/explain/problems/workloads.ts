@@ -23,14 +23,17 @@ import { type ClusterProblem, type ProblemFacts, problemOf } from './problem.ts'
 import { changeFailure } from '#plan/databases/change.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
 
-/** An invalid record has a problem of its own, and mass loss is one problem of the cluster. */
+/**
+ * Returns a function that turns a condition into problems. It skips invalid records, which have their own problem, and reports mass loss as
+ * one problem of the cluster.
+ */
 function conditionReader({ all, stacks }: ProblemFacts): (subject: string, one: Condition, about: Partial<About>) => ClusterProblem[] {
   const broken = new Set(all.flatMap((one) => (one.ok ? [] : [one.invalid.key])));
   return (subject, { type, key = '', ...rest }, about) =>
     broken.has(key) ? [] : [problemOf(type === 'mass_loss' && !stacks ? 'cluster' : subject, { ...rest, reason: type }, about)];
 }
 
-/** Lost nodes, and the conditions of all nodes. */
+/** Finds lost nodes, and the conditions of all nodes. */
 export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
   const [liveness, ofCondition] = [byId(facts.all, 'liveness'), conditionReader(facts)];
   return validRecordsOf(facts.all, 'node').flatMap((record) => {
@@ -61,7 +64,7 @@ export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
 /** What a normal rollout waits for. */
 const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>(['waiting_for_dependency', 'waiting_for_drain', 'ungranted_writer']);
 
-/** Conditions of services, what blocks them, and failed rollouts. */
+/** Finds the conditions of services, what blocks them, and failed rollouts. */
 export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
   const ofCondition = conditionReader(facts);
   return [...byId(facts.all, 'service-status')].flatMap(([service, status]) => {
@@ -84,7 +87,7 @@ const startSteps: ReadonlySet<string> = new Set<ReasonCode>(['certificate_pendin
 /** Each start waits for these, whatever their details say. */
 const startWaits: ReadonlySet<string> = new Set<ReasonCode>(['join_waits', 'probe_failed', 'sidecar_pending', 'waiting']);
 
-/** An instance may take as long as the deadline of a rollout. A task has the deadline of its run. */
+/** Checks whether an instance is just starting, and not stuck. It may take until a rollout's deadline; a task has that of its run. */
 function startsNormally(record: ServiceInstance, service: Service | undefined, nowMs: number): boolean {
   const { reason, reason_code: code = '', reason_details: details, registered_at: registeredAt = '', slot, state } = record;
   if (reason === undefined && (slot === undefined || state !== 'starting')) return true;
@@ -94,7 +97,7 @@ function startsNormally(record: ServiceInstance, service: Service | undefined, n
   return nowMs - (parseTimestamp(registeredAt) ?? nowMs) < 1000 * updateOf(service).deadline_s;
 }
 
-/** Why instances are not ready, once for each service and reason. A lost node has a problem of its own. */
+/** Finds why instances are not ready, once for each service and reason. A lost node has a problem of its own. */
 export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const services = byId(all, 'service');
   const stuck = validRecordsOf(all, 'instance').filter(
@@ -118,7 +121,7 @@ export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
   });
 }
 
-/** Jobs whose last completed run has failed. The operator of a one-off run sees its end. */
+/** Finds the jobs whose last completed run has failed. Skips one-off runs, whose operator sees the result. */
 export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
   const services = byId(all, 'service');
   return [...lastFailedRuns(validRecordsOf(all, 'job-run'))].flatMap(([service, run]) => {
@@ -138,14 +141,14 @@ export function databaseProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
   });
 }
 
-/** Moves of data that have failed. */
+/** Finds the moves of data that have failed. */
 export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
   return failedMoves(validRecordsOf(all, 'move')).map((move) =>
     problemOf(`service/${move.service} slot ${move.slot}`, { ...explainMove({ orders: new Map() }, move), since: move.ended_at }),
   );
 }
 
-/** Backups that have failed or are overdue. They have their own subject, so that their alerts hide none about the service. */
+/** Finds failed and overdue backups. They have their own subject, so that their alerts hide none about the service. */
 export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   return validRecordsOf(all, 'backup').flatMap((backup) =>
     backupFindings(backup, nowMs).map((one) => ({
@@ -157,7 +160,7 @@ export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
 
 const mostNamed = 5;
 
-/** Data without backups. A missing target is one problem of the cluster. */
+/** Finds data without backups. A missing target is one problem of the cluster. */
 export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[] {
   if (all.some((one) => !one.ok && ['cluster', 'backup-target'].includes(one.invalid.kind))) return [];
   const services = byId(all, 'service');
@@ -176,7 +179,7 @@ export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[]
   ];
 }
 
-/** The `.local` names of routes that are not announced. */
+/** Finds the `.local` names of routes that are not announced. */
 export function localNameProblems({ all }: ProblemFacts): ClusterProblem[] {
   const liveness = byId(all, 'liveness');
   const nodes = validRecordsOf(all, 'node');
@@ -186,7 +189,7 @@ export function localNameProblems({ all }: ProblemFacts): ClusterProblem[] {
   );
 }
 
-/** Calls that no policy allows. */
+/** Finds the calls that no policy allows. */
 export function callProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   return deniedCalls(all, nowMs).map((call) => problemOf(`service/${call.source}`, explain('call_denied', call)));
 }

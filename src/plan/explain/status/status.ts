@@ -27,7 +27,7 @@ export interface ClusterStatus {
   findings: ClusterProblem[];
 }
 
-/** The overview that follows from the facts. */
+/** Summarizes the cluster's nodes, services and problems for `status`. */
 export function summarizeCluster(facts: ProblemFacts & { revision: number }): ClusterStatus {
   const { all, leader, revision } = facts;
   const [meta] = validRecordsOf(all, 'cluster');

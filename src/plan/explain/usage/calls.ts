@@ -17,7 +17,7 @@ export interface InstanceCalls extends CallCount {
   instance_id: string;
 }
 
-/** The answer of a sidecar or an agent, which may have sent anything. */
+/** Parses the call counts from a sidecar or an agent, which may have sent anything. */
 export function parseCallCount({ calls, failed }: Readonly<Record<string, unknown>>): CallCount | undefined {
   const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
   return isCount(calls) && isCount(failed) && failed <= calls ? { calls, failed } : undefined;
@@ -40,7 +40,7 @@ export interface RevisionCalls extends CallCount {
   worst?: { instance_id: string; node_id: string; error_rate: number };
 }
 
-/** One row for each revision of the instances, that of the canaries last. `answers`: by node. */
+/** Sums up calls by revision, with the canaries' revision last. `answers`: the responses, by node. */
 export function callsByRevision(
   instances: readonly ServiceInstance[],
   canary: string,
@@ -68,12 +68,12 @@ export function callsByRevision(
   return rows.sort((a, b) => Number(a.is_canary) - Number(b.is_canary));
 }
 
-/** Rounds up, so that one error among many calls is not shown as none. */
+/** Formats a rate as a percentage. Rounds up, so that one error among many calls is not shown as none. */
 function percent(rate: number): string {
   return `${(Math.ceil(rate * 1000 - 1e-9) / 10).toFixed(1)}%`;
 }
 
-/** One line for people. */
+/** Formats the calls of a revision as one line for users. */
 export function describeCalls({ calls, error_rate: rate, failed, instances, is_canary, revision, unknown, worst }: RevisionCalls): string {
   const figures = rate === undefined ? 'no calls counted' : `${percent(rate)} errors, ${failed} of ${count(calls, 'call')}`;
   return [

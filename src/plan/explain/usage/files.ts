@@ -16,8 +16,8 @@ const files: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * Files of the cgroup with this name, below /sys/fs/cgroup. `text`: /proc/PID/cgroup of a process in it, or in a group below it. None if
- * the process is not in such a group.
+ * Returns the counter files of the cgroup with this name, below /sys/fs/cgroup. `text`: /proc/PID/cgroup of a process in it, or in a group
+ * below it. None if the process is not in such a group.
  */
 export function groupFiles(text: Text, name: string): string[] {
   return (text ?? '').split('\n').flatMap((line) => {
@@ -29,7 +29,7 @@ export function groupFiles(text: Text, name: string): string[] {
   });
 }
 
-/** `found`: paths with their texts. A hybrid system has files of version 1, and paths of both versions. */
+/** Reads a cgroup's counters from its files (`found`). A hybrid system has files of cgroup v1, and paths of both versions. */
 export function usageOfGroup(found: readonly (readonly [path: string, text: Text])[]): Usage {
   const readable = found.filter(([, text]) => text !== undefined);
   const texts: Record<string, Text> = Object.fromEntries(readable.map(([path, text]) => [path.slice(path.lastIndexOf('/') + 1), text]));
@@ -43,7 +43,7 @@ export function usageOfGroup(found: readonly (readonly [path: string, text: Text
   });
 }
 
-/** In version 1, only the fields with `total_` include groups below. */
+/** Returns the bytes of reclaimable cache in `memory.stat`. In cgroup v1, only the fields with `total_` include child groups. */
 function cacheOf(stat: Text): number {
   const [inactive, active, slab] = ['inactive_file', 'active_file', 'slab_reclaimable'].map((name) => {
     const total = field(stat, `total_${name}`);
@@ -60,7 +60,7 @@ export interface EngineStats {
   networks?: Readonly<Record<string, { rx_bytes: number; tx_bytes: number }>>;
 }
 
-/** The counters of a container, from Docker's `stats`. */
+/** Returns the counters of a container, from Docker's `stats`. */
 export function usageOfStats({ blkio_stats: disk, cpu_stats: cpu, memory_stats: memory, networks }: EngineStats): Usage {
   const lines = (rows: readonly (readonly unknown[])[] | undefined): Text => rows?.map((row) => row.join(' ')).join('\n');
   const traffic = Object.values(networks ?? {});
@@ -78,7 +78,7 @@ export function usageOfStats({ blkio_stats: disk, cpu_stats: cpu, memory_stats: 
   };
 }
 
-/** `text`: /proc/PID/net/dev, with the network namespace of the process. */
+/** Returns the bytes that a network namespace received and sent. `text`: /proc/PID/net/dev of a process in it. */
 export function trafficOf(text: Text, isCounted = (name: string): boolean => name !== 'lo'): Usage {
   const rows = [...(text ?? '').matchAll(/^ *(\S+): *(\d+)(?: +\d+){7} +(\d+)/gm)].filter(([, name = '']) => isCounted(name));
   return known({ receivedBytes: total(rows.map((row) => Number(row[2]))), sentBytes: total(rows.map((row) => Number(row[3]))) });
@@ -90,7 +90,7 @@ interface Relative {
   session: number;
 }
 
-/** The processes of a session, and their descendants. */
+/** Returns the processes of a session, and their descendants. */
 export function familyOf<P extends Relative>(all: readonly P[], session: number): P[] {
   const children = Map.groupBy(all, ({ parent }) => parent);
   const family = new Set(all.filter((one) => one.session === session));
@@ -99,8 +99,8 @@ export function familyOf<P extends Relative>(all: readonly P[], session: number)
 }
 
 /**
- * `cpuS` and `io` (/proc/PID/io) include children that have ended. `status`: /proc/PID/status. Memory that processes share is counted once:
- * most likely all of them share the same.
+ * Sums up the usage of related processes. `cpuS` and `io` (/proc/PID/io) include children that have ended. `status`: /proc/PID/status.
+ * Memory that processes share is counted once: most likely all of them share the same.
  */
 export function usageOfFamily(family: readonly { cpuS: number; status: Text; io: Text }[]): Usage {
   const memory = (name: string): number[] => family.map(({ status }) => (field(status, name) || 0) * 1024);
@@ -125,7 +125,7 @@ export interface MachineFiles {
   virtual: readonly string[];
 }
 
-/** The counters of a machine, without virtual disks and interfaces. */
+/** Returns the counters of a machine, without virtual disks and interfaces. */
 export function usageOfMachine({ disks, diskstats, meminfo, net, stat, virtual }: MachineFiles): Usage {
   const [user, nice, system, , , irq, softirq] = (/^cpu +(.*)$/m.exec(stat ?? '')?.[1] ?? '').split(' ').map(Number);
   const isReal = (name: string): boolean => !virtual.includes(name);
@@ -145,7 +145,7 @@ export function usageOfMachine({ disks, diskstats, meminfo, net, stat, virtual }
   };
 }
 
-/** Unknown values are no numbers. */
+/** Drops unknown values, which are NaN. */
 function known(values: { [Name in keyof Usage]: number }): Usage {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => Number.isFinite(value)));
 }
@@ -162,7 +162,7 @@ function sumOf(text: Text, pattern: RegExp): number {
   return text === undefined ? Number.NaN : [...text.matchAll(pattern)].reduce((sum, [, value]) => sum + Number(value), 0);
 }
 
-/** Unknown if there is no value, or an unknown one. */
+/** Sums up values; NaN if there is no value, or an unknown one. */
 function total(values: readonly (number | undefined)[]): number {
   return values.length === 0 ? Number.NaN : values.reduce<number>((sum, value = Number.NaN) => sum + value, 0);
 }

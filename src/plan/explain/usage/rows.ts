@@ -23,7 +23,7 @@ export interface Row extends Load {
 
 type Limited = Load & { resources: Resources };
 
-/** Sorted by processor time, then by memory. */
+/** Returns the usage rows of a subject, sorted by CPU time, then by memory. */
 export function rowsOf(subject: Subject, nodes: readonly { nodeId: string; load: NodeLoad }[]): Row[] {
   return rowsBy[subject](nodes).sort((a, b) => compare(a, b, 'cpu_millicores') || compare(a, b, 'memory_bytes'));
 }
@@ -52,7 +52,7 @@ function compare(a: Load, b: Load, name: keyof Load): number {
   return (b[name] ?? -1) - (a[name] ?? -1);
 }
 
-/** A value is absent if one of its parts is. */
+/** Sums up loads. A value is absent if one of its parts is. */
 export function sumOf(all: readonly Load[]): Load {
   const sums = loadNames.map((name) => [name, all.reduce((sum, one) => sum + (one[name] ?? Number.NaN), 0)] as const);
   return Object.fromEntries(sums.filter(([, sum]) => !Number.isNaN(sum)));

@@ -35,7 +35,7 @@ export interface Sample {
   instances: ReadonlyMap<string, InstanceReading>;
 }
 
-/** Continues the counters of a run. Those of a process fall if a child ends and its parent does not wait for it. */
+/** Adds a new reading to a run's counters, which never fall. Those of a process do if a child exits and its parent does not wait for it. */
 export function continueReading(before: Reading | undefined, run: string, read: Usage): Reading {
   const usage = { ...read };
   if (before?.run !== run) return { run, read, usage };
@@ -77,7 +77,7 @@ export interface NodeLoad extends Load {
   instances: readonly InstanceLoad[];
 }
 
-/** A rate is unknown if the two readings are not of the same run. */
+/** Computes the load between two readings. A rate is unknown unless both are of the same run. */
 function loadBetween(before: Reading | undefined, after: Reading, elapsedMs: number): Load {
   const { memoryBytes } = after.usage;
   const load: Load = memoryBytes === undefined ? {} : { memory_bytes: memoryBytes };
@@ -90,7 +90,7 @@ function loadBetween(before: Reading | undefined, after: Reading, elapsedMs: num
   return load;
 }
 
-/** The rates between two samples, for the node and each instance of the later one. */
+/** Returns the rates between two samples, for the node and each instance of the later one. */
 export function nodeLoadBetween(before: Sample, after: Sample, resources: Resources): NodeLoad {
   const elapsedMs = after.atMs - before.atMs;
   const instances = [...after.instances].map(([name, one]) => ({
@@ -106,7 +106,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const isName = (value: unknown): value is string => typeof value === 'string' && /^[a-z0-9-]{1,63}$/.test(value);
 
-/** The answer of an agent, which may have sent anything: values of a wrong type, and names that no record can have, are left out. */
+/** Parses the load from an agent, which may have sent anything: drops values of a wrong type, and names that no record can have. */
 export function parseNodeLoad(answer: Fields): NodeLoad {
   return {
     ...amountsIn(answer, loadNames),

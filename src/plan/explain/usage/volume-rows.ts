@@ -22,7 +22,7 @@ export interface VolumeRow extends BackupAges, Partial<Pick<NodeVolume, 'mark' |
 
 type Tables = Pick<ClusterTables, 'assignments' | 'backups' | 'revisions' | 'services' | 'statuses' | 'volumes'>;
 
-/** `reports`: by node; absent for a node that has not answered. */
+/** Returns one row for each volume on each node. `reports`: by node; absent for a node that has not responded. */
 export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly NodeVolume[]>): VolumeRow[] {
   const rows = new Map<string, VolumeRow>();
   /** Nodes of each service, by volume. */
@@ -87,7 +87,7 @@ function withoutSlot(source: string): string {
   return source.startsWith('/') ? source : source.replace(slotSuffix, '');
 }
 
-/** What the service runs again if its rollout fails. */
+/** Returns the run spec that the service rolls back to if its rollout fails. */
 function runBefore({ revisions, statuses }: Tables, service: string): Run | undefined {
   const { from_revision: previous = '' } = statuses.get(service)?.record.rollout ?? {};
   return revisions.get(service)?.get(previous)?.record.spec.run;

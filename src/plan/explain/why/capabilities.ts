@@ -29,7 +29,7 @@ const closed: Refusal = {
   takes: ['DAC_OVERRIDE'],
 };
 
-/** What to add to a service whose app ended with this output; undefined if it ended for another reason. ` | ` separates the lines. */
+/** Suggests the capabilities that an app lacks, from its last output (lines joined by ` | `); undefined if it had another failure. */
 export function capabilityRemedy(run: Run | undefined, output: string): string | undefined {
   if (!run || !abilitiesOf(run).isContainer || !rootUser.test(run.user ?? '')) return undefined;
   const has = capabilitiesOf(run);

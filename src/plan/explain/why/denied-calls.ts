@@ -13,7 +13,7 @@ export interface DeniedCall {
   node: string;
 }
 
-/** One for each pair of existing services. */
+/** Returns the recent calls that no policy allows, one for each pair of existing services. */
 export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
   const [meta] = validRecordsOf(all, 'cluster');
   if (!meta) return [];

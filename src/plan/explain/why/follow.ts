@@ -1,4 +1,4 @@
-// What happens next to an instance without the operator: its agent retries or stops it; its node returns or counts as failed.
+// Predicts what happens to an instance without the operator: its agent retries or stops it; its node returns or counts as failed.
 // Guarantees: a time is given only if it is known; otherwise the condition, or the latest possible time.
 import { desiredOf, healthOf } from '#model/apps/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
@@ -51,7 +51,7 @@ function within({ capMs }: BackoffRule): string {
   return `within ${capMs / 1000} s`;
 }
 
-/** When a node without its agent counts as failed; as text if the leader does not count it as lost yet. */
+/** Returns when a node without its agent counts as failed: a time, or a description if the leader does not count it as lost yet. */
 export function failsAt(why: Why, nodeId: string): string | undefined {
   const { changesAtMs, health } = why.context.nodes.get(nodeId);
   const { monotonicMs, nowMs } = why.snapshot;
@@ -76,7 +76,7 @@ function followNode(why: Why, record: ServiceInstance): void {
   why.follow(`node ${record.node_id} counts as failed unless its agent returns${then === undefined ? '' : `; ${then}`}`, at);
 }
 
-/** What the planner does with an instance after this time if its node stays lost. */
+/** Describes what the planner does with an instance in `inMs` if its node stays lost. */
 export function fateOf(why: Why, { instance_id: id, service, slot }: ServiceInstance, inMs: number): string | undefined {
   const { actions } = why.planIn(inMs);
   const isOwn = (record: AnyRecord | undefined): boolean =>

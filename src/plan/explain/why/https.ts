@@ -16,7 +16,7 @@ export interface HostCertificate extends Pick<NonNullable<IngressTable['https']>
 
 type Seen = TlsReport['hosts'][number];
 
-/** By host, then by node. */
+/** Returns the state of each host's HTTPS certificate on each ingress node, sorted by host, then by node. */
 export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): HostCertificate[] {
   const [reports, liveness, tables] = [byId(all, 'tls-report'), byId(all, 'liveness'), byId(all, 'ingress')];
   const own = new Set(validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (tables.has(id) ? [ip] : [])));

@@ -75,13 +75,13 @@ function describeDesired(why: Why, record: ServiceInstance, assignment: Assignme
   return `running on ${record.node_id}${slot}${revision}${managed}${outdated}`;
 }
 
-/** Whether its service requests another revision. */
+/** Checks whether an instance's service requests another revision. */
 function isOutdated({ tables }: Why, { revision, service }: ServiceInstance): boolean {
   const desired = tables.statuses.get(service)?.record.revision;
   return desired !== undefined && revision !== undefined && desired !== revision;
 }
 
-/** One line: its node and state. */
+/** Formats an instance as one line, with its node and state. */
 export function instanceLine(why: Why, record: ServiceInstance): string {
   const desired = desiredOf(record);
   const ending =
@@ -148,7 +148,7 @@ export function blockInstance(why: Why, record: ServiceInstance): void {
   }
 }
 
-/** The reason for an absent agent whose node does not count as lost. */
+/** Returns the reason for an absent agent whose node does not count as lost. */
 export function absentAgentReason({ context: { nodes } }: Why, node: string): ExplainedReason {
   return nodes.massLoss ? explain('mass_loss', { nodes: nodes.lostCount }) : explain('node_doubt', { node });
 }
@@ -167,12 +167,12 @@ function blockFault(why: Why, record: ServiceInstance): boolean {
   return preparing.has(code);
 }
 
-/** The latest event of a crash or failed start. */
+/** Returns the latest event of a crash or failed start. */
 export function lastCrash({ events }: Why, { instance_id: id }: Pick<ServiceInstance, 'instance_id'>): Event | undefined {
   return lastEvent(events, 'instance', id, 'crashed', 'out_of_memory', 'start_failed');
 }
 
-/** The last output of an app that ended. */
+/** Returns the last output of an app that exited, from its event. */
 export function outputOf({ details }: Event): string {
   return String(details?.['output'] ?? '');
 }
@@ -204,14 +204,14 @@ function timesText(count: number): string {
   return count === 1 ? 'once' : `${count} times`;
 }
 
-/** The subjects that advice on an instance may name. */
+/** Returns the subjects that advice on an instance may name. */
 function aboutInstance(why: Why, record: ServiceInstance): Omit<About, 'run'> {
   const { instance_id: id, node_id: node, service } = record;
   const [edit, release] = [editCommand('service', service), releaseOf(why, record)];
   return { node, service, instance: `${service}/${id}`, edit, release, output: outputPlace(record), replace: replaceText(why, service) };
 }
 
-/** The record of its node is deleted, so the controller does not wait for its agent. */
+/** Explains an instance whose node's record is deleted, so that the controller does not wait for its agent. */
 function blockDeleted(why: Why, record: ServiceInstance): void {
   const { instance_id: id, node_id: node } = record;
   why.block(id, explain('node_deleted', { node }));

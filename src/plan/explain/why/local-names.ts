@@ -5,19 +5,19 @@ import { isLocalName, localNamesOf } from '#model/ingress/local-names.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
 
-/** Why no node can announce a host, if it is the name of a node that serves no routes. */
+/** Returns why no node can announce a host, if it is the name of a node that serves no routes. */
 export function reservedLocalName(host: string, nodes: readonly Node[]): Explained | undefined {
   const owners = nodes.filter((node) => localNamesOf(node).includes(host));
   const serves = ({ local_names: names, roles }: Node): boolean => roles?.includes(ingressRole) === true && (!names || !!names.lan);
   return owners[0] && !owners.some(serves) ? explain('local_name_reserved', { host, node: owners[0].node_id }) : undefined;
 }
 
-/** No problem, as a DNS server may resolve the host. */
+/** Returns a note that a wildcard `.local` host is not announced. It is only a note, because a DNS server may resolve the host. */
 export function wildcardNote(host: string): string | undefined {
   return /^\*.*\.local$/.test(host) ? `${host} is not announced: multicast DNS has no wildcards; add a route for each name` : undefined;
 }
 
-/** `hosts`: those of the service. `liveness`: by node id. */
+/** Returns which of a service's `hosts` are announced by multicast DNS, and why the others are not. `liveness`: by node id. */
 export function localNameStates(
   hosts: readonly string[],
   nodes: readonly Node[],

@@ -117,19 +117,19 @@ export function followPlan(why: Why, concerns: (key: string) => boolean): void {
   }
 }
 
-/** A key without the prefix of the cluster. */
+/** Returns a key without the prefix of the cluster. */
 export function shortKey({ tables }: Pick<Why, 'tables'>, key: string): string {
   const meta = keyOf(tables.clusterId, 'cluster');
   const prefix = meta.slice(0, meta.lastIndexOf('/') + 1);
   return key.startsWith(prefix) ? key.slice(prefix.length) : key;
 }
 
-/** When the event last occurred, ms since 1970. */
+/** Returns when the event last occurred, in ms since 1970. */
 export function timeOf(event: Event): number | undefined {
   return parseTimestamp(event.last_at);
 }
 
-/** The latest event of a subject with one of the codes. */
+/** Returns the latest event of a subject with one of the codes. */
 export function lastEvent(events: readonly Entry<Event>[], kind: EventKind, id: string, ...reasons: string[]): Event | undefined {
   let last: Event | undefined;
   for (const { record } of events) {
@@ -139,30 +139,30 @@ export function lastEvent(events: readonly Entry<Event>[], kind: EventKind, id: 
   return last;
 }
 
-/** The assignment of an instance, on any node. */
+/** Returns the assignment of an instance, on any node. */
 export function assignmentOf({ tables }: Why, service: string, id: string): Assignment | undefined {
   for (const { record } of tables.assignments.get(service)?.values() ?? []) if (record.instance_id === id) return record;
   return undefined;
 }
 
-/** The active run of a job. If there are several, the oldest one, for which the next scheduled run waits. */
+/** Returns the active run of a job. If there are several, the oldest one, for which the next scheduled run waits. */
 export function activeRun({ tables }: Why, job: string): JobRun | undefined {
   const runs = [...(tables.jobRuns.get(job)?.values() ?? [])].filter(({ record }) => !hasEnded(record));
   return runs.sort((a, b) => a.createRevision - b.createRevision)[0]?.record;
 }
 
-/** Whether only the operator may move the instance. */
+/** Checks whether only the operator may move the instance. */
 export function isBound(why: Why, { instance_id: id, pinned, service }: ServiceInstance): boolean {
   return pinned === true || tiesOf(why.context, assignmentOf(why, service, id)).length > 0;
 }
 
-/** The command that lets an instance leave its node, together with the services that share its data. */
+/** Returns the command that lets an instance leave its node, together with the services that share its data. */
 export function releaseOf(why: Why, instance: ServiceInstance): string {
   const ties = instance.pinned ? [] : tiesOf(why.context, assignmentOf(why, instance.service, instance.instance_id));
   return ties.length > 0 ? releaseVolumeCommand(...ties) : releaseCommand(instance);
 }
 
-/** How to replace a faulty revision; `rollout undo` only if there is a revision to return to. */
+/** Returns the advice on replacing a faulty revision. It names `rollout undo` only if there is a revision to roll back to. */
 export function replaceText({ tables }: Why, name: string): string {
   const service = tables.services.get(name)?.record;
   const update = failedUpdateOf(tables.statuses.get(name)?.record);
@@ -179,7 +179,7 @@ function awaited(context: Why['context'], service: Service): string[] {
   return dependenciesOf(service).filter(waitsFor);
 }
 
-/** When all dependencies of a service are ready; undefined if they are, or if the service depends on itself. */
+/** Describes what a service waits for, as `when db is ready`; undefined if nothing, or if the service depends on itself. */
 export function whenDependenciesAre({ context, tables }: Why, service: Service): string | undefined {
   if (cycleConditions(context, service.name).length > 0) return undefined;
   const texts = awaited(context, service).map((name) => {
@@ -189,7 +189,7 @@ export function whenDependenciesAre({ context, tables }: Why, service: Service):
   return texts.length === 0 ? undefined : `when ${texts.join(' and ')}`;
 }
 
-/** What to do about dependencies that are not ready; undefined if all are. */
+/** Returns the advice on dependencies that are not ready; undefined if all are. */
 export function dependencyAdvice({ context, tables }: Why, service: Service): string | undefined {
   const waits = awaited(context, service);
   const fieldOf = (name = ''): string => `\`${dependencyFieldOf(service, name)}\``;
@@ -205,13 +205,13 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
   return cause ? `fix ${first} first (${cause.reason}: ${cause.message}): photoncloud-ctl why service/${first}` : look;
 }
 
-/** The reason for an unreadable record. `effect`: its consequence. */
+/** Returns the reason for an unreadable record. `effect`: its consequence. */
 export function invalidRecordReason({ problems: [problem] }: InvalidRecord, effect?: string): ExplainedReason {
   const place = problem ? `${problem.path} ${problem.message}` : 'it does not match its key';
   return { reason: 'invalid_record', message: `its record is invalid: ${place}${effect === undefined ? '' : `; ${effect}`}` };
 }
 
-/** Since when a record is broken: from the conditions of affected services, else from its latest event. */
+/** Returns since when a record is invalid: from the conditions of affected services, else from its latest event. */
 export function brokenSince({ events, tables }: Why, { key }: InvalidRecord): string | undefined {
   for (const { record } of tables.statuses.values()) {
     const reported = record.conditions.find((condition) => condition.type === 'invalid_record' && condition.key === key);
@@ -220,7 +220,7 @@ export function brokenSince({ events, tables }: Why, { key }: InvalidRecord): st
   return events.find(({ record }) => record.reason === 'invalid_record' && record.details?.['key'] === key)?.record.last_at;
 }
 
-/** A time in ms since 1970 as RFC 3339. */
+/** Formats a time in ms since 1970 as RFC 3339. */
 export function timeText(ms: number | undefined): string | undefined {
   return ms === undefined ? undefined : timestamp(ms);
 }

@@ -37,7 +37,7 @@ export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blo
   );
 }
 
-/** For data on a lost node: how to return to the copy that a move has left. */
+/** Returns the advice for data on a lost node: how to revert to the copy that a move has left behind. */
 function revertAdvice({ context, tables }: Why, service: string, { reason, slot }: ServiceStatus['blocked'][number]): string | undefined {
   if (slot === undefined || !['local_volume', 'no_node', 'data_on_failed_node', 'data_on_deleted_node'].includes(reason)) return undefined;
   const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
@@ -47,7 +47,7 @@ function revertAdvice({ context, tables }: Why, service: string, { reason, slot 
   return `make sure that the machine of ${home} is off, and return to an outdated copy, without the later writes: ${commands.slice(0, mostNodes).join('; or ')}`;
 }
 
-/** A status has only the time of a backup: its age would change in each plan. */
+/** Adds the backup's age to a blocked entry's message. A status has only the backup's time: an age would change in each plan. */
 function withBackupAge({ snapshot }: Why, { details, message, reason }: ServiceStatus['blocked'][number]): string {
   const at = details?.['backup_at'];
   if (reason === 'local_volume') return `${message}, and has no backup`;
@@ -57,7 +57,8 @@ function withBackupAge({ snapshot }: Why, { details, message, reason }: ServiceS
 }
 
 /**
- * What each node lacks, as ` (node-2 is cordoned; …)`, unless the slot is bound to one node. If no node fits, also what would make one fit.
+ * Describes what each node lacks, as ` (node-2 is cordoned; …)`, unless the slot is bound to one node. If no node fits, also what would
+ * make one fit.
  */
 export function whyNoNode(
   why: Why,
@@ -92,7 +93,7 @@ export function whyNoNode(
   return { text, advice: fits ? undefined : remedyOf(why, search, refusals), fits };
 }
 
-/** The node that a slot is bound to, and how to start it elsewhere. */
+/** Returns the node that a slot is bound to, and how to start it elsewhere. */
 function tieOf(why: Why, service: Service, slot: number): { node: string; leave: string } | undefined {
   const without = 'start elsewhere without its data';
   const bound = boundIn(why, service.name, slot);
@@ -120,7 +121,7 @@ export function blockStart(why: Why, what: string, service: Service): boolean {
   return wait !== undefined || none?.fits === false;
 }
 
-/** The instance of a slot if only the operator may move it. */
+/** Returns the instance of a slot if only the operator may move it. */
 function boundIn(why: Why, service: string, slot: number): ServiceInstance | undefined {
   const records = [...(why.tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
   return records.find((one) => one.slot === slot && one.job === undefined && isBound(why, one) && why.tables.nodes.has(one.node_id));

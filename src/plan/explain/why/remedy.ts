@@ -19,7 +19,7 @@ export interface NodeSearch extends Search {
   leave: string | undefined;
 }
 
-/** The filter that refuses each node, by node. */
+/** Returns the filter that refuses each node, by node. */
 export function refusalsOf({ fleet, request }: Search): Map<string, PlacementFilter | undefined> {
   return new Placer(fleet, request).refusals(request);
 }
@@ -42,7 +42,7 @@ const order: readonly PlacementFilter[] = [
   'bound',
 ];
 
-/** The advice that makes the instance fit. `refusals`: the filter that refuses each node, by its id. */
+/** Returns the advice that makes the instance fit. `refusals`: the filter that refuses each node, by its id. */
 export function remedyOf(why: Why, search: NodeSearch, refusals: ReadonlyMap<string, PlacementFilter | undefined>): string {
   const large: NodeUse[] = [];
   for (const filter of order) {
@@ -59,7 +59,7 @@ export function remedyOf(why: Why, search: NodeSearch, refusals: ReadonlyMap<str
     : 'add a node that fits, or change placement, resources or ports: every node lacks more than one thing';
 }
 
-/** Whether the node would fit if it were empty. */
+/** Checks whether the node would fit if it were empty. */
 function isLargeEnough({ node: { capacity = {} } }: NodeUse, { resources: requested }: PlacementRequest): boolean {
   return (
     (requested.cpu_millicores ?? 0) <= (capacity.cpu_millicores ?? Number.POSITIVE_INFINITY) &&

@@ -93,7 +93,7 @@ export function runFailure(run: JobRun): Explained {
   return explain('run_failed', { started: startedTasks(run), problem: run.message });
 }
 
-/** When a run starts, and its deadline. */
+/** Adds to the answer when a run starts, and its deadline. */
 export function followRun(why: Why, { deadline, ended_at: endedAt, ending, revision, run_id: id, service }: JobRun): void {
   if (endedAt !== undefined || ending !== undefined || why.leader === undefined) return;
   const job = why.tables.services.get(service)?.record;
@@ -102,7 +102,7 @@ export function followRun(why: Why, { deadline, ended_at: endedAt, ending, revis
   if (deadline !== undefined) why.follow(`run ${id} fails unless it has ended by then`, deadline);
 }
 
-/** One line: its progress. */
+/** Formats a run as one line, with its progress. */
 export function runLine(run: JobRun): string {
   const tasks = run.tasks ?? [];
   const done = tasks.filter(({ state }) => state === 'succeeded').length;

@@ -42,8 +42,8 @@ const mostInstances = 8;
 const mostRuns = 3;
 
 /**
- * The recorded status, if the leading controller has seen the last change: the controller knows more than the records show. Otherwise the
- * status that the controller is about to write.
+ * Returns a service's recorded status if the leading controller has seen the last change: the controller knows more than the records show.
+ * Otherwise the status that the controller is about to write.
  */
 function statusNow(why: Why, name: string): ServiceStatus | undefined {
   const key = why.context.key('service-status', name);
@@ -198,7 +198,7 @@ function limitLines({ tables }: Why, service: Service, instances: readonly Servi
   });
 }
 
-/** Newest first. */
+/** Returns the runs of a job, newest first. */
 function runsOf({ tables }: Why, name: string): JobRun[] {
   const runs = [...(tables.jobRuns.get(name)?.values() ?? [])].map(({ record }) => record);
   return runs.sort((a, b) => (a.created_at < b.created_at ? 1 : -1));
@@ -247,7 +247,7 @@ function blockPrevious(why: Why, name: string, revision: string): boolean {
   return blockStart(why, `revision ${revision}`, { ...service, placement });
 }
 
-/** Ids of all instances of a revision in the events, as the instances of a failed revision may be deleted. */
+/** Returns the ids of a revision's instances from the events, because the instances of a failed revision may be deleted. */
 function placedOf({ events }: Why, name: string, revision: string): string[] {
   return events.flatMap(({ record: { details, id, reason, service } }) =>
     service === name && reason === 'placed' && details?.['revision'] === revision ? [id] : [],

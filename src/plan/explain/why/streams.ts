@@ -5,7 +5,7 @@ import { explain, type Explained } from '#model/explain/reasons.ts';
 import { ingressRole, placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 
-/** Whether a condition says that a service does not get this route. */
+/** Checks whether a condition says that a service does not get this route. */
 function isAbout({ details = {}, type }: Condition, stream: Stream): boolean {
   const { host, path } = placeOfStream(stream);
   if (details['service'] !== stream.service) return false;
@@ -22,7 +22,10 @@ export interface StreamStates {
   missing: { node?: string; reason: Explained | Condition }[];
 }
 
-/** `nodes`: those with a living agent. `conditions`: of the service's status. */
+/**
+ * Returns which TCP and UDP routes of a service are served, refused or missing. `nodes`: those with a live agent. `conditions`: of the
+ * service's status.
+ */
 export function streamStates(service: Service, nodes: readonly Node[], conditions: readonly Condition[] = []): StreamStates {
   const states: StreamStates = { served: [], refused: [], missing: [] };
   const ingress = nodes.filter(({ roles }) => roles?.includes(ingressRole));

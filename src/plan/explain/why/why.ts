@@ -36,7 +36,7 @@ import { explainService } from './service.ts';
 
 const mostHistory = 8;
 
-/** Undefined if there is no such record, and nothing left of it. */
+/** Answers `why` for a service, an instance, a node or a run; undefined if it has no record and nothing is left of it. */
 export function explain(input: WhyInput, subject: WhySubject): Explanation | undefined {
   const why = begin(input);
   const [first = '', second = ''] = subject.ids;
@@ -103,7 +103,7 @@ function begin(input: WhyInput): Why {
   };
 }
 
-/** What blocks the whole cluster. */
+/** Adds to the answer what blocks the whole cluster. */
 function explainCluster(why: Why): void {
   const { context, leader, tables } = why;
   const brokenMeta = context.invalid.meta;
@@ -126,7 +126,7 @@ function explainCluster(why: Why): void {
   }
 }
 
-/** A service without secrets can wait for the key too, such as for the login of its registry. */
+/** Adds a sealed or lost master key to the answer. Even a service without secrets can wait for it, such as for a registry login. */
 function explainMasterKey(why: Why, name: string): void {
   const { controllers, masterKeys, services } = why.tables;
   if (why.answer.blocked.length === 0 && secretsOf(services.get(name)?.record ?? {}).length === 0) return;
@@ -145,8 +145,8 @@ function historyOf(events: readonly Entry<Event>[], subject: WhySubject): Event[
 }
 
 /**
- * The memory of the leading controller, derived from records and events: since when nodes are lost and instances ready, and which ports are
- * in use. `term`: create_revision of the leader key, undefined if no controller leads.
+ * Reconstructs the memory of the leading controller from records and events: since when nodes are lost and instances ready, and which ports
+ * are in use. `term`: create_revision of the leader key, undefined if no controller leads.
  */
 export function memoryOfRecords(
   tables: ClusterTables,
@@ -188,7 +188,7 @@ export function memoryOfRecords(
   return { ...emptyMemory(), leaderSinceMs: Math.min(monotonicMs, ...noted), absentSinceMs, readySinceMs, avoidedPorts };
 }
 
-/** When the leading controller marked nodes as lost: on the nodes, and in the statuses of services. */
+/** Returns the times when the leading controller marked nodes as lost, from the nodes and from the statuses of services. */
 function lossesNoted(tables: ClusterTables, events: readonly Entry<Event>[], term: number): string[] {
   const times: string[] = [];
   for (const [id, { modRevision, record }] of tables.nodes) {

@@ -63,12 +63,12 @@ export function clusterTargetOf({ backupTargets, secrets }: ClusterTables, confi
   return { name, version: `${backupTargets.get(name)?.modRevision} ${secrets.get(secretKey(targetSecret(name)))?.modRevision}` };
 }
 
-/** The name of a backup's file. With a basis, it is that of a controller's own backup. */
+/** Returns the file name of a backup. `basis` is given only for a controller's own backup. */
 export function backupName(clusterId: string, nowMs: number, basis?: BackupBasis): string {
   return `${clusterId}-${timestamp(nowMs).slice(0, 19).replaceAll(':', '')}Z${basis ? `-${digestOf(basis)}` : ''}.age`;
 }
 
-/** The controller's own backups among these files, newest first. One from the future must not delay the next. */
+/** Returns the controller's own backups among these files, newest first. Skips those from the future, which would delay the next. */
 export function backupsIn(names: readonly string[], clusterId: string, nowMs: number): Backup[] {
   const pattern = new RegExp(String.raw`^${clusterId}-([\d-]{10}T\d\d)(\d\d)(\d\d)Z-[0-9a-f]{8}\.age$`);
   const found = names.flatMap((name) => {
@@ -79,18 +79,18 @@ export function backupsIn(names: readonly string[], clusterId: string, nowMs: nu
   return found.sort((a, b) => b.atMs - a.atMs);
 }
 
-/** `backups`: from `backupsIn`. */
+/** Checks whether the newest backup is missing, a day old, or of another basis. `backups`: from `backupsIn`. */
 export function isBackupDue([newest]: readonly Backup[], basis: BackupBasis, nowMs: number): boolean {
   return !newest || nowMs - newest.atMs >= dayMs || !newest.name.endsWith(`-${digestOf(basis)}.age`);
 }
 
-/** All but the last backup of each of the last `keep` days that have one. So many changes on one day remove no older day. */
+/** Returns the backups to delete: all but the last of each of the last `keep` days that have one, so a busy day removes no older day. */
 export function surplusBackups(backups: readonly Backup[], keep: number): Backup[] {
   const days = Map.groupBy(backups, ({ atMs }) => Math.floor(atMs / dayMs));
   return [...days.values()].flatMap((ofDay, at) => ofDay.slice(at < keep ? 1 : 0));
 }
 
-/** The problems with the backups of these controllers. */
+/** Returns the problems with the backups of these controllers. */
 export function backupProblems(controllers: readonly Controller[], nowMs: number): Reason[] {
   const problems = controllers.flatMap(({ backup, controller_id: id, name: controller = id }): Reason[] => {
     if (backup?.failed) return [reasonOf('backup_failed', { controller, step: backup.failed })];

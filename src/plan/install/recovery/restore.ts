@@ -20,8 +20,8 @@ export interface NodeState {
 }
 
 /**
- * The node whose place the new first machine takes: itself, else the node with its address, else the lost one if it has its host name.
- * `writerId`: the node that wrote the backup. Other nodes may be running, whatever their names.
+ * Returns the node that the new first machine takes over: its own, else the node with its address, else the lost one if it has its host
+ * name. `writerId`: the node that wrote the backup. Other nodes may be running, whatever their names.
  */
 export function nodeToTakeOver(
   nodes: readonly Node[],
@@ -35,12 +35,12 @@ export function nodeToTakeOver(
   );
 }
 
-/** The node whose volumes are gone: the one that another machine takes over, else the writer of the backup. With etcd, they may differ. */
+/** Returns the node whose volumes are lost: the one taken over by another machine, else the backup's writer. With etcd they may differ. */
 export function lostNodeId(taken: Node | undefined, machineId: string, writerId: string | undefined): string | undefined {
   return taken && taken.machine_id !== machineId ? taken.node_id : writerId;
 }
 
-/** The node's record at another address. */
+/** Returns the node's record with a new address. */
 export function atAddress(node: Node, ip: string): Node {
   return { ...node, ip, ...(node.app_addr === node.ip && { app_addr: ip }) };
 }
@@ -51,14 +51,14 @@ export function takenOver(node: Node, { ip, isIngress, machineId }: { ip: string
   return { ...atAddress(node, ip), machine_id: machineId, ...(roles && { roles }) };
 }
 
-/** `SERVICE/INSTANCE` of the workloads that stop if the restore is confirmed. */
+/** Returns the workloads that stop if the restore is confirmed, each as `SERVICE/INSTANCE`. */
 function unknownWorkloads({ assignments }: Restored, { node_id: nodeId, workloads }: NodeState): string[] {
   const keyOf = ({ instance_id: id, revision, service }: Workload): string => `${service}/${id} ${revision}`;
   const known = new Set(assignments.filter(({ desired, node_id: id }) => id === nodeId && desired === 'running').map(keyOf));
   return workloads.filter((one) => !known.has(keyOf(one))).map(({ instance_id: id, service }) => `${service}/${id}`);
 }
 
-/** Why a person must confirm the restore; empty if nothing is at risk. `states`: of the machines that were reached. */
+/** Lists the risks for which a user must confirm the restore; empty if there are none. `states`: of the machines that were reached. */
 export function restoreRisks(restored: Restored, { node_id: lostId }: Restore, states: readonly NodeState[]): string[] {
   const ids = restored.nodes.map(({ node_id: id }) => id);
   const lostData = restored.volumes.filter(({ node_id: id }) => id === lostId).map(({ service, slot }) => `${service}/${slot}`);
@@ -76,7 +76,7 @@ export function restoreRisks(restored: Restored, { node_id: lostId }: Restore, s
   ];
 }
 
-/** The state in the last line of a machine's output; undefined if it is invalid. Its names are safe to print. */
+/** Parses the node state in the last line of a machine's output; undefined if it is invalid. Its names are safe to print. */
 export function readNodeState(output: string): NodeState | undefined {
   const isName = (name: unknown): boolean => typeof name === 'string' && /^[\w.-]{1,253}$/.test(name);
   try {

@@ -67,7 +67,10 @@ export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, suc
   ];
 }
 
-/** Data on a failed node keeps its slot waiting by itself. A slot with nothing to restore waits only for its bind mounts. */
+/**
+ * Returns the write for a volume record after a total loss, if it needs one: data on a failed node keeps its slot waiting by itself. A slot
+ * with nothing to restore waits only for its bind mounts.
+ */
 function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, nodeId: string): RecordWrite | undefined {
   const { node_id: home, service, sources } = entry.record;
   const owner = tables.services.get(service)?.record;
@@ -87,7 +90,10 @@ function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, nodeId: string
   return home === nodeId ? replace(entry, { ...record, is_lost: true }) : undefined;
 }
 
-/** A failed node is part of no mass loss, and no new slot waits for the volumes of a node without a heartbeat. */
+/**
+ * Returns the writes that mark lost nodes as failed, and give the successor its ingress role. A failed node is part of no mass loss, and no
+ * new slot waits for the volumes of a node without a heartbeat.
+ */
 function nodeWrites({ nodes }: ClusterTables, lost: ReadonlySet<string>, { isIngress, nodeId }: Successor): RecordWrite[] {
   return [...nodes.values()].flatMap((entry) => {
     const { last_heartbeat: _heartbeat, unrecorded_volumes: _unrecorded, volumes: _volumes, ...rest } = entry.record;
@@ -97,7 +103,7 @@ function nodeWrites({ nodes }: ClusterTables, lost: ReadonlySet<string>, { isIng
   });
 }
 
-/** Moves the constraint that ties a service with volumes to lost nodes. Its grant names the same one. */
+/** Returns the writes that move a service with volumes from lost nodes to this node: its constraint, and the same one in its grant. */
 function pinWrites({ grants, services }: ClusterTables, lost: ReadonlySet<string>, nodeId: string): RecordWrite[] {
   const moved = (text: string): string => {
     const one = parseConstraint(text);
@@ -131,7 +137,7 @@ function isFailed({ liveness, nodes }: ClusterTables, id: string): boolean {
   return (!node || (node.state === 'failed' && node.last_heartbeat === undefined)) && !liveness.has(id);
 }
 
-/** Of slots that share a volume, perhaps only one has its backups: those come first. */
+/** Returns the lost volumes, those with most backups first: of slots that share a volume, perhaps only one has its backups. */
 function lostVolumes(tables: ClusterTables): Volume[] {
   const saved = (record: Volume): number => backupOf(tables, slotOf(record))?.snapshots.length ?? 0;
   return entriesOf(tables.volumes)

@@ -54,7 +54,7 @@ function releaseIn(text = ''): ReleaseInfo | undefined {
   }
 }
 
-/** Negative if the first version is the older one. `2.0.0-rc1` is older than `2.0.0`. */
+/** Compares two versions; negative if the first is older. `2.0.0-rc1` is older than `2.0.0`. */
 export function compareVersions(one: string, other: string): number {
   const [[first = '', firstEnd], [second = '', secondEnd]] = [one.split(/[-~]/), other.split(/[-~]/)];
   const compare = (left: string, right: string): number => left.localeCompare(right, 'en', { numeric: true });
@@ -68,7 +68,7 @@ export interface Switch<M, R = ReleaseInfo> {
   to: R;
 }
 
-/** Stores first, then controllers, then the others. Throws `unsupported` if a machine has no release. */
+/** Sorts machines for an upgrade: stores first, then controllers, then the others. Throws `unsupported` if one has no release. */
 function inOrder<M extends Installed>(machines: readonly M[]): { machine: M; from: ReleaseInfo }[] {
   return machines
     .toSorted((one, other) => one.rank - other.rank || (one.nodeId < other.nodeId ? -1 : 1))
@@ -81,7 +81,7 @@ function inOrder<M extends Installed>(machines: readonly M[]): { machine: M; fro
     });
 }
 
-/** Throws `invalid_argument` unless a release works in a cluster of this format. */
+/** Checks that a release works in a cluster of this format. Throws `invalid_argument` otherwise. */
 export function checkFit({ format, version }: Pick<ReleaseInfo, 'format' | 'version'>, clusterFormat: number): void {
   const misfit = formatMisfit(clusterFormat, format);
   if (misfit === undefined) return;
@@ -90,7 +90,7 @@ export function checkFit({ format, version }: Pick<ReleaseInfo, 'format' | 'vers
   });
 }
 
-/** The machines that do not run the release yet; in reverse order if it is older than all. `releases`: one for each architecture. */
+/** Returns the machines to switch to the release, in reverse order if it is older than all. `releases`: one for each architecture. */
 export function planUpgrade<M extends Installed, R extends ReleaseInfo>(
   machines: readonly M[],
   releases: readonly R[],
@@ -108,7 +108,7 @@ export function planUpgrade<M extends Installed, R extends ReleaseInfo>(
   return switches.every(({ from, to }) => compareVersions(to.version, from.version) < 0) ? switches.reverse() : switches;
 }
 
-/** Throws `invalid_argument` unless the packages are of one release. */
+/** Checks that the packages are of one release. Throws `invalid_argument` otherwise. */
 export function checkPackages(releases: readonly ReleaseInfo[]): void {
   const ids = [...new Set(releases.map(({ id }) => id))];
   if (ids.length > 1)
@@ -117,7 +117,7 @@ export function checkPackages(releases: readonly ReleaseInfo[]): void {
     });
 }
 
-/** The machines that export the store first: all that can, so that one that lies cannot prevent it. Throws `unsupported` if none can. */
+/** Returns all machines that can export the store first, so that a lying one cannot prevent it. Throws `unsupported` if none can. */
 export function planExports<M extends Installed>(machines: readonly M[]): M[] {
   const able = machines.filter(({ canExport }) => canExport);
   if (able.length > 0) return able;
@@ -126,7 +126,7 @@ export function planExports<M extends Installed>(machines: readonly M[]): M[] {
   });
 }
 
-/** Only the machines with the newest version return, so that an interrupted rollback can be repeated. */
+/** Plans a rollback. Only the machines with the newest version roll back, so that an interrupted rollback can be repeated. */
 export function planRollback<M extends Installed>(machines: readonly M[], clusterFormat: number): Switch<M>[] {
   const all = inOrder(machines).reverse();
   return all
@@ -142,7 +142,7 @@ export function planRollback<M extends Installed>(machines: readonly M[], cluste
     });
 }
 
-/** Throws `conflict` if a machine may still return to its previous release. */
+/** Throws `conflict` if a machine may still roll back to its previous release. */
 export function checkNoTrial(machines: readonly Installed[]): void {
   const machine = machines.find(({ isOnTrial }) => isOnTrial);
   if (machine)

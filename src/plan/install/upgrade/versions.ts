@@ -8,7 +8,7 @@ export interface VersionInUse {
   programs: string[];
 }
 
-/** Of the living agents and controllers, the newest version first. */
+/** Returns the versions of live agents and controllers, newest first. */
 export function versionsIn(all: readonly ParsedEntry[]): VersionInUse[] {
   const reports = all.flatMap((one) => {
     if (!one.ok || (one.kind !== 'liveness' && one.kind !== 'controller')) return [];

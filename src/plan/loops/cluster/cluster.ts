@@ -51,7 +51,7 @@ export interface ClusterPlan extends Plan<ClusterAction> {
   quorumWithout?: PlanContext['quorumWithout'];
 }
 
-/** `cache`: from previous plans of the same tables. It saves time and does not change the plan. */
+/** Plans one pass of the controller. `cache`: from previous plans of the same tables; it saves time and does not change the plan. */
 export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): ClusterPlan {
   const context = createContext(snapshot, cache?.fleet);
   cache?.begin(context.nodes, snapshot, context.reserved);
@@ -139,7 +139,7 @@ function reportFault(context: PlanContext, name: string, thrown: unknown): void 
   });
 }
 
-/** Whether its plan depends only on its own records and its nodes. */
+/** Checks whether a service's plan depends only on its own records and its nodes. */
 function isSimple(context: PlanContext, name: string): boolean {
   const service = context.snapshot.tables.services.get(name)?.record;
   if (service?.run === undefined || service.kind === 'job' || dependenciesOf(service).length > 0 || hasRuns(context, name)) return false;
@@ -147,7 +147,7 @@ function isSimple(context: PlanContext, name: string): boolean {
   return ownAffinities(service).length === 0;
 }
 
-/** Undefined if its record is deleted. */
+/** Plans one service and returns its report; undefined if its record is deleted. */
 function planOne(context: PlanContext, ingress: IngressPlan, name: string): ServiceReport | undefined {
   const entry = context.snapshot.tables.services.get(name);
   const broken = context.invalid.services.get(name);

@@ -84,7 +84,7 @@ const rows: Record<ClusterActionKind, Row> = {
   status_delete: ({ action, tables }) => subjectNotes(tables, action.key, explain('deleted'), action.reason),
 };
 
-/** Events to write after an action is done. `tables`: those that the action was planned with. */
+/** Returns the events to write after an action is done. `tables`: the tables that the action was planned with. */
 export function eventsOfAction(action: ClusterAction, tables: ClusterTables): EventNote[] {
   const row = rows[action.kind];
   return typeof row === 'function' ? row({ action, tables }) : [];
@@ -117,7 +117,7 @@ const subjectKinds: Readonly<Record<string, EventKind>> = {
   'service-address': 'cluster',
 };
 
-/** The subject of events about a key. */
+/** Returns the subject of events about a key. */
 export function subjectOf(clusterId: string, key: string): Pick<EventNote, 'kind' | 'id' | 'service'> | undefined {
   const parsed = parseKey(clusterId, key);
   const kind = parsed && subjectKinds[parsed.kind];
@@ -144,7 +144,7 @@ function instanceNotes({ action }: Done, tell: Tell): EventNote[] {
   return found ? [noteOf(found, tell(found), action.reason)] : assignmentNotes(action, tell);
 }
 
-/** For actions that write only the assignment, which names the instance. */
+/** Returns the instance's event for an action that writes only its assignment. */
 function assignmentNotes(action: ClusterAction, tell: Tell): EventNote[] {
   const record = action.writes
     .map((write) => write.record as unknown as ServiceInstance | undefined)
@@ -160,7 +160,7 @@ function isInstance(record: AnyRecord | undefined): record is ServiceInstance {
   return record !== undefined && 'instance_id' in record && 'state' in record;
 }
 
-/** Events of the instances that an action deletes. */
+/** Returns the events of the instances that an action deletes. */
 function deleted({ action, tables }: Done): EventNote[] {
   return action.writes.flatMap(({ key, record }: RecordWrite) => {
     if (record || parseKey(tables.clusterId, key)?.kind !== 'instance') return [];
@@ -269,7 +269,7 @@ function rolloutEvents(
   return notes;
 }
 
-/** Events of new revisions that run a tag. The events of the rollout name the revisions. */
+/** Returns the events of new revisions that run a tag without a known digest. The events of the rollout name the revisions. */
 function withoutDigest({ action, tables }: Done): EventNote[] {
   return action.writes.flatMap(({ expect, key, record }) => {
     if (expect !== 0 || !record || !('image_problem' in record) || record.image_problem === undefined) return [];
@@ -278,7 +278,7 @@ function withoutDigest({ action, tables }: Done): EventNote[] {
   });
 }
 
-/** Each service of a move gets an event for each phase. */
+/** Returns an event for each service of a move, when the move enters a new phase. */
 function dataMoveEvents({ action, tables }: Done): EventNote[] {
   const move = action.writes.find(({ key }) => key === action.key)?.record as Move | undefined;
   if (!move || move.phase === tables.moves.get(action.key)?.record.phase) return [];
@@ -288,7 +288,7 @@ function dataMoveEvents({ action, tables }: Done): EventNote[] {
 
 // ---------------------------------------------------------------- jobs
 
-/** Events of the instances that the tasks of a run start. */
+/** Returns the events of the instances that the tasks of a run start. */
 function madeInstances({ action }: Done): EventNote[] {
   return action.writes.flatMap(({ record, expect }) =>
     expect === 0 && isInstance(record) ? [noteOf(record, explain('placed', { node: record.node_id }), action.reason)] : [],
@@ -306,14 +306,14 @@ export interface ClusterFindings {
   authorities: CertificateAuthorities | undefined;
 }
 
-/** What a pass found, to compare it with the next pass. */
+/** Returns the findings of a pass, to compare them with those of the next pass. */
 export function findingsOf(tables: ClusterTables, plan: { massLoss: boolean; lostCount: number }): ClusterFindings {
   const invalid = new Map<string, number>();
   for (const [key, broken] of tables.invalid) invalid.set(key, broken.modRevision);
   return { massLoss: plan.massLoss, lostCount: plan.lostCount, invalid, authorities: tables.authorities?.record };
 }
 
-/** Events of findings that the previous pass did not have. For the first pass of a leader, all findings are new. */
+/** Returns events of findings that the previous pass did not have. For the first pass of a leader, all findings are new. */
 export function eventsOfFindings(tables: ClusterTables, before: ClusterFindings | undefined, now: ClusterFindings): EventNote[] {
   const notes: EventNote[] = [];
   const cluster = { kind: 'cluster' as const, id: tables.clusterId };

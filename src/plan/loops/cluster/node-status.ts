@@ -69,7 +69,7 @@ function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>
   planAction(context, 'node_update', entry.key, whyUpdated(node, record, next), [replace(entry, next)], lost);
 }
 
-/** The boot of the node's agent, once it has reported in this session: until then its instances have the states of the previous boot. */
+/** Returns a node's boot id once its agent has reported in this session: until then its instances have the states of the previous boot. */
 function reportedBoot({ snapshot: { tables } }: PlanContext, id: string): string | undefined {
   const session = tables.liveness.get(id);
   return session && (tables.reports.get(id)?.node?.modRevision ?? 0) > session.modRevision ? session.record.boot_id : undefined;
@@ -146,7 +146,7 @@ function markLost(context: PlanContext): void {
   }
 }
 
-/** Sorted by key. */
+/** Returns the instances on nodes whose agent is absent, sorted by key. */
 function onLostNodes({ nodes, snapshot }: PlanContext): Entry<ServiceInstance>[] {
   const found: Entry<ServiceInstance>[] = [];
   for (const row of snapshot.tables.instances.values())

@@ -38,7 +38,7 @@ export class PlanCache {
   #secretChanges = 0;
   #usable = false;
 
-  /** The next plan skips nothing. */
+  /** Clears the cache, so that the next plan skips nothing. */
   forget(): void {
     this.fleet.forget();
     this.#forgetRest();
@@ -82,7 +82,7 @@ export class PlanCache {
     return seen !== undefined && seen.touched === tables.touched.get(name);
   }
 
-  /** The plan had nothing to do, to wait for or to report about the service. */
+  /** Records that the plan had nothing to do, to wait for or to report for a service, so that later plans can skip it. */
   noteService({ tables }: ClusterSnapshot, name: string): void {
     const nodes = new Set<string>();
     for (const { record } of tables.instances.get(name)?.values() ?? []) nodes.add(record.node_id);

@@ -84,7 +84,7 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
   remove_routes: { done: () => explain('routes_removed'), failed: 'node' },
 };
 
-/** Events of a completed action. */
+/** Returns the events of a completed action. */
 export function eventsOfOutcome(nodeId: string, action: NodeAction, outcome: NodeOutcome): EventNote[] {
   const row = rows[action.kind] as Row<NodeAction>;
   const service = 'service' in action ? action.service : undefined;
@@ -125,14 +125,14 @@ function killsOf({ unit }: LocalInstance): Kills | undefined {
   return unit.known ? { run: unit.value && runKey(unit.value), count: unit.value?.oomKills ?? 0 } : undefined;
 }
 
-/** If the kill has ended the app, the event of the crash reports it. */
+/** Checks for a new out-of-memory kill that the app survived. If the kill ended the app, the event of the crash reports it. */
 function hasNewKill(before: Kills | undefined, { unit }: LocalInstance): boolean {
   const found = unit.known ? unit.value : undefined;
   if (!before || !found || isOutOfMemory(found)) return false;
   return (found.oomKills ?? 0) > (before.run === runKey(found) ? before.count : 0);
 }
 
-/** What the next pass needs of this one to find its events. */
+/** Returns the state of this pass that the next pass needs to find its events. */
 export function lastPassOf(before: LastPass | undefined, snapshot: NodeSnapshot, work: readonly LocalInstance[]): LastPass {
   const crashes = new Map<string, string>();
   for (const { name, memory } of work) if (memory.crash) crashes.set(name, memory.crash.unit);
@@ -147,7 +147,7 @@ export function lastPassOf(before: LastPass | undefined, snapshot: NodeSnapshot,
   return { trustLevel: snapshot.trustLevel, followed, crashes, called, kills };
 }
 
-/** Events for the changes since the previous snapshot. */
+/** Returns the events for the changes since the previous snapshot. */
 export function eventsOfPass(before: LastPass | undefined, snapshot: NodeSnapshot, work: readonly LocalInstance[]): EventNote[] {
   const node = { kind: 'node' as const, id: snapshot.nodeId };
   const notes: EventNote[] = [];
@@ -170,7 +170,7 @@ export function eventsOfPass(before: LastPass | undefined, snapshot: NodeSnapsho
   return notes;
 }
 
-/** Instances that crashed since the previous snapshot. */
+/** Returns the instances that crashed since the previous snapshot. */
 export function newCrashes(before: LastPass | undefined, work: readonly LocalInstance[]): LocalInstance[] {
   return work.filter((one) => one.memory.crash && !isLeaving(one) && before?.crashes.get(one.name) !== one.memory.crash.unit);
 }
@@ -179,7 +179,7 @@ function subjectOf({ assignment }: LocalInstance): Pick<EventNote, 'kind' | 'id'
   return { kind: 'instance', id: assignment.instance_id, service: assignment.service };
 }
 
-/** `printed`: the app's output. The event contains its last lines, because the output is deleted when the instance is replaced. */
+/** Returns the event of a crash. It has the last lines of the app's output (`printed`), which is deleted with a replaced instance. */
 export function crashNote(work: LocalInstance, snapshot: Pick<NodeSnapshot, 'nowMs' | 'monotonicMs'>, printed: string): EventNote[] {
   const { crash } = work.memory;
   if (!crash) return [];
@@ -199,7 +199,7 @@ export function crashNote(work: LocalInstance, snapshot: Pick<NodeSnapshot, 'now
 
 // ---------------------------------------------------------------- changes of records
 
-/** Events of an instance whose record the agent has updated. */
+/** Returns the events of an instance whose record the agent has updated. */
 export function eventsOfInstance(before: ServiceInstance, after: ServiceInstance): EventNote[] {
   if (before.state === after.state) return [];
   const subject = { kind: 'instance' as const, id: after.instance_id, service: after.service };
@@ -217,7 +217,7 @@ const own: ReadonlySet<string> = new Set(agentConditions);
 
 type Reported = Pick<NodeReport, 'conditions'>;
 
-/** Events of a node whose agent has reported something new. */
+/** Returns the events of a node whose agent has reported something new. */
 export function eventsOfNode(nodeId: string, before: Reported, after: Reported): EventNote[] {
   const subject = { kind: 'node' as const, id: nodeId };
   // A failed certificate request has its own event; see `eventsOfOutcome`.

@@ -20,7 +20,7 @@ import { planPacketFilter } from '#plan/network/firewall/packet-filter.ts';
 import { planResolvConf } from '#plan/network/names/resolv-conf.ts';
 import { planTrust } from '#plan/certificates/trust-bundle.ts';
 
-/** All actions that the agent can take now, and what is blocked. `work`: `localInstancesOf(snapshot)`, if the caller has it. */
+/** Plans all actions that the agent can take now, and lists what is blocked. `work`: `localInstancesOf(snapshot)`, if the caller has it. */
 export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] = localInstancesOf(snapshot)): NodePlan {
   const shutdown = snapshot.isShuttingDown ? planShutdown(snapshot, work) : undefined;
   const parts: Steps[] = [
@@ -55,7 +55,7 @@ export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] 
   return plan;
 }
 
-/** Milliseconds until the node needs another plan; undefined if time alone changes nothing. */
+/** Returns the milliseconds until the node needs another plan; undefined if time alone changes nothing. */
 export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstance[]): number | undefined {
   const due = work
     .flatMap((one) => [dueInMs(one, snapshot.monotonicMs), outageDueInMs(snapshot, one.assignment), settlesInMs(one, snapshot.nowMs)])
@@ -89,7 +89,7 @@ const rebootAgainMs = 1000;
 /** How often a node without a valid certificate checks for a new one. */
 const joinedAgainMs = 5000;
 
-/** A new process does not report when it is ready: the agent asks often at first, then less. */
+/** Returns the pause before asking a new process again. It does not report when it is ready, so the agent asks often at first. */
 function askAgainInMs(waitedMs: number): number {
   return Math.min(5000, Math.max(50, waitedMs / 8));
 }

@@ -32,7 +32,7 @@ interface Pass {
 const cancelled = 'an operator cancelled the rebalance';
 const longestProblem = 300;
 
-/** Must run after `planMoves`, and before the services are planned: it fills `context.rebalancing`. */
+/** Advances a rebalance, and fills `context.rebalancing`. Must run after `planMoves`, and before the services are planned. */
 export function advanceRebalance(context: PlanContext): void {
   const entry = context.snapshot.tables.rebalance;
   if (!entry?.record.steps.some(isOpen)) return;
@@ -70,7 +70,7 @@ function enter({ context }: Pass, step: RebalanceStep, state: NonNullable<Rebala
   return { ...rest, state, since, ...(problem !== undefined && { problem: problem.slice(0, longestProblem) }) };
 }
 
-/** When a step has had its state for too long; 0 before its turn. */
+/** Returns when a step times out in its current state; 0 before its turn. */
 function deadlineOf({ snapshot }: PlanContext, { service, since = '' }: RebalanceStep): number {
   const sinceMs = parseTimestamp(since);
   return sinceMs === undefined ? 0 : sinceMs + 1000 * updateOf(snapshot.tables.services.get(service)?.record ?? {}).deadline_s;
@@ -97,7 +97,7 @@ function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
   return pass.busy.size > 0 ? step : enter(pass, step, 'skipped', `node ${step.to} no longer suits it`);
 }
 
-/** What the step moves, or why it no longer can. */
+/** Returns the unit that a step moves, or why it no longer can. */
 function unitFor({ context, rebalance }: Pass, step: RebalanceStep, find: (service: string) => Settled | string): Unit | string {
   const elsewhere = `it is no longer on node ${step.from}`;
   if (step.data_of) {
@@ -123,7 +123,7 @@ function start(pass: Pass, step: RebalanceStep, { group, members }: Unit): Rebal
 
 // ---------------------------------------------------------------- under way
 
-/** If the step ends while its instance still runs, that instance stays, and its successor ends. */
+/** Advances a step by the state of its instance. If the step ends while that still runs, it stays, and its successor stops. */
 function followInstance(pass: Pass, step: RebalanceStep): RebalanceStep {
   const { context } = pass;
   const service = context.snapshot.tables.services.get(step.service)?.record;

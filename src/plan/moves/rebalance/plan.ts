@@ -56,7 +56,7 @@ export function planRebalance(snapshot: ClusterSnapshot, request: RebalanceReque
   return { steps: search.steps, stays: listed.sort((a, b) => (a.service < b.service ? -1 : 1)) };
 }
 
-/** `units` may move, those without data first; `fixed` ones may not. `stays`: the services that are not settled. */
+/** Sorts slots into `units` that may move (those without data first) and `fixed` ones. `stays`: the services that are not settled. */
 function collectUnits(context: PlanContext, { options, services, withData }: RebalanceRequest) {
   const { tables } = context.snapshot;
   const settled = new Map<string, Settled | string>();
@@ -85,7 +85,7 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
   return { units: [...units, ...dataUnits.values()], fixed, stays };
 }
 
-/** The placer fills nodes with instances that request resources, so that large ones find room. */
+/** Checks whether a unit requests resources. The placer packs such instances onto nodes, so that large ones find room. */
 function isPacked({ members }: Unit): boolean {
   return members.some(({ request: { resources } }) => resources.cpu_millicores !== undefined || resources.memory_bytes !== undefined);
 }
@@ -124,7 +124,7 @@ function emptierNode(search: Search, unit: Unit): string | undefined {
   return search.context.fleet().uses.some(isEmptier) ? targetsOf(search, unit, 'as-good').find(isEmptier)?.view.id : undefined;
 }
 
-/** Preferences of two services may contradict each other. Data moves only once. */
+/** Checks whether a unit may go to a node: never back to one that it left, as preferences may conflict, and with data only once. */
 function isNew({ left }: Search, unit: Unit, { view }: NodeUse): boolean {
   return unit.group ? !left.has(unit) : !left.get(unit)?.includes(view.id);
 }

@@ -37,12 +37,12 @@ export interface Unit {
   group?: Group;
 }
 
-/** Whether the controller chooses the nodes of its instances, and keeps them running. */
+/** Checks whether the controller chooses the nodes of a service's instances, and keeps them running. */
 export function hasReplicas(service: Service): boolean {
   return service.run !== undefined && serviceKindOf(service) !== 'job' && service.mode !== 'global' && replicasOf(service) > 0;
 }
 
-/** The service, or why it is not settled. */
+/** Returns a service with its instances if it is settled, and else why it is not. */
 export function settledService(context: PlanContext, name: string): Settled | string {
   const { tables } = context.snapshot;
   const entry = tables.services.get(name);
@@ -59,7 +59,7 @@ export function settledService(context: PlanContext, name: string): Settled | st
   return { service: entry.record, spec, views, nodes: new Map([...views].map(([slot, view]) => [slot, view.node.id])) };
 }
 
-/** One slot, without its data. */
+/** Returns the unit that moves one slot, without its data. */
 export function unitOf(context: PlanContext, of: Settled, slot: number): Unit {
   const architectures = nextRevisionOf(context.snapshot.tables, of.service)?.image_architectures;
   const request = placementRequestOf(of.service, of.spec, {
@@ -71,14 +71,14 @@ export function unitOf(context: PlanContext, of: Settled, slot: number): Unit {
   return { node: of.nodes.get(slot) ?? '', members: [{ of, request }] };
 }
 
-/** Why an instance stays, with or without its data. */
+/** Returns why an instance can't move, even with its data; undefined if it can. */
 function whyFixed({ spec }: Settled, { record }: InstanceView): string | undefined {
   if (record.pinned) return 'it was placed by hand';
   if (record.state === 'completed') return 'it has completed';
   return claimedPortsOf(spec).length > 0 ? 'clients reach it at a port of its machine' : undefined;
 }
 
-/** Why an instance can't move by itself; undefined if it can. */
+/** Returns why an instance can't move by itself; undefined if it can. */
 export function whyStays(context: PlanContext, of: Settled, view: InstanceView): string | undefined {
   const { service, spec } = of;
   const fixed = whyFixed(of, view);
@@ -94,7 +94,7 @@ export function whyStays(context: PlanContext, of: Settled, view: InstanceView):
   return (order === 'stop-first' || surge === 0) && isNeeded ? 'it would stop before its successor starts' : undefined;
 }
 
-/** The slots of a group with their data, or why they stay. */
+/** Returns the unit that moves the slots of a group with their data, or why they stay. */
 export function dataUnitOf(
   context: PlanContext,
   group: Group,
@@ -129,7 +129,7 @@ export interface Survey {
   placers: Map<Settled, Placer>;
 }
 
-/** The nodes that can take a unit and are worse for no service, the best first. With `better`, each is better for a service of the unit. */
+/** Returns the nodes that can take a unit and are worse for no service, best first. `better`: each must be better for a service of it. */
 export function targetsOf(survey: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
   const { context } = survey;
   const found = alternativesOf(survey, unit, degree);
@@ -138,7 +138,7 @@ export function targetsOf(survey: Survey, unit: Unit, degree: 'better' | 'as-goo
   return found.filter((use) => !harmsNeighbours(context, unit, use, 1));
 }
 
-/** Whether another service on a node loses an affinity or a preference if a unit arrives; with sign -1, if it leaves. */
+/** Checks whether another service on a node loses an affinity or a preference if a unit arrives; with sign -1, if it leaves. */
 function harmsNeighbours({ snapshot }: PlanContext, { members }: Unit, { byService, node }: NodeUse, sign: 1 | -1): boolean {
   const { services } = snapshot.tables;
   const moved = (name: string): number => members.filter(({ request }) => request.service === name).length;

@@ -8,7 +8,7 @@ import { type OrderStatus, statusOfStep } from '#model/volumes/orders.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { movesOf, newMove } from '#plan/volumes/move-record.ts';
 
-/** `volumes`: names, with `:ro` for readers. */
+/** Returns a service that mounts `volumes`: names, with `:ro` for readers. */
 export function serviceWith(name: string, volumes: readonly string[], more: Partial<Service> = {}): Service {
   const mounts = volumes.map((text, at) => ({ source: text.replace(':ro', ''), target: `/${at}`, read_only: text.endsWith(':ro') }));
   return serviceOf(name, { ...more, run: { image: 'app:1', volumes: mounts, ...more.run } });
@@ -23,7 +23,7 @@ export class MovingCluster extends ModelCluster {
   readonly #acknowledged = new Map<string, Set<number>>();
   #writes = 0;
 
-  /** Only the first node takes instances, until `open` is called. */
+  /** Creates the nodes. Only the first one takes instances, until `open` is called. */
   constructor(ids: readonly string[], node: Partial<Node> = {}) {
     super();
     for (const [at, id] of ids.entries()) this.addNode(id, { api_port: 9102, ...node, ...(at > 0 && { intent: 'cordoned' }) });
@@ -47,7 +47,7 @@ export class MovingCluster extends ModelCluster {
     return this.tables.volumes.get(service)?.get(String(slot))?.record.node_id;
   }
 
-  /** The oldest first. */
+  /** Returns the moves, oldest first. */
   moves(): Move[] {
     return movesOf(this.tables).map(({ record }) => record);
   }
@@ -111,7 +111,7 @@ export class MovingCluster extends ModelCluster {
     this.change(node, { marked_volumes: isLeaving ? [...others, ...sources] : others });
   }
 
-  /** An app writes from its start until its agent reports its end, also while its node is lost. */
+  /** Simulates the writes of apps. An app writes from its start until its agent reports its exit, even while its node is lost. */
   #write(): void {
     const writers = [...this.tables.assignments.keys()]
       .flatMap((name) => this.assignments(name))

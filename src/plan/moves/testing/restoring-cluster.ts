@@ -19,7 +19,7 @@ export class RestoringCluster extends ModelCluster {
   /** How an agent ends a step; undefined: not yet. */
   ends: (order: VolumeOrder) => 'done' | 'failed' | undefined = () => 'done';
 
-  /** The services run on n0, and each has a backup. */
+  /** Creates a cluster whose services run on n0, each with a backup. */
   constructor(services: readonly Service[], nodes = 3) {
     super();
     this.addNode('n0', { api_port: 9102 });
@@ -73,7 +73,7 @@ export class RestoringCluster extends ModelCluster {
     return this.tables.volumes.get(service)?.get('0')?.record.node_id;
   }
 
-  /** The nodes on which the agent is to run an instance. */
+  /** Returns the nodes on which the agent is to run an instance. */
   placesOf(service = 'db'): string[] {
     return this.assignments(service).flatMap(({ desired, node_id: node }) => (desired === 'running' ? node : []));
   }

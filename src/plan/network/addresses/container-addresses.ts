@@ -15,7 +15,7 @@ import { instanceIn } from '#plan/core/node/sidecar-config.ts';
 
 type Seen = Pick<NodeSnapshot, 'engines' | 'networks' | 'waits'> & { mesh: Pick<NodeSnapshot['mesh'], 'files'> };
 
-/** Addresses of this node's containers, by instance. Instances without a bridge on this machine have none. */
+/** Returns the addresses of this node's containers, by instance. Instances without a bridge on this machine have none. */
 export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[]): Map<string, string> {
   const containers = work.filter(({ assignment }) => appAbilitiesOf(assignment)?.hasOwnNetwork);
   const found = new Map<string, string>();
@@ -53,7 +53,7 @@ function configuredAddress({ mesh }: Seen, { service, instance_id, app }: Assign
   return Number(port) === app.container_port && address !== app.addr ? address : undefined;
 }
 
-/** The address that the engine refused for this instance, because another container has it. */
+/** Returns the address that the engine refused for this instance, because another container has it. */
 function refusedAddress({ waits }: Pick<NodeSnapshot, 'waits'>, name: string): string | undefined {
   const wait = waits.get(instanceKey(name));
   return wait?.code === 'unit_broken' ? wait.facts?.address : undefined;
@@ -63,13 +63,13 @@ function isRefused(snapshot: Seen, name: string, { address }: Unit): boolean {
   return address !== undefined && address === refusedAddress(snapshot, name);
 }
 
-/** Whether the container must be replaced, because the address that was chosen for the instance is no longer that of the container. */
+/** Checks whether a container must be replaced because its instance has been given another address. */
 export function needsOtherAddress({ memory, unit }: Pick<LocalInstance, 'memory' | 'unit'>): boolean {
   const address = unit.known ? unit.value?.address : undefined;
   return address !== undefined && memory.address !== undefined && memory.address !== address;
 }
 
-/** Addresses of a bridge for containers; the first and the last address of a subnet are reserved. */
+/** Returns the range of a bridge's addresses for containers; the first and the last address of a subnet are reserved. */
 function hostsOf({ subnet }: UnitNetwork): { first: number; count: number } {
   const { base, prefix } = parseSubnet(subnet) ?? { base: 0, prefix: 32 };
   return { first: base + 1, count: Math.max(0, addressCountOf(prefix) - 2) };
@@ -82,8 +82,8 @@ function isHostOf(network: UnitNetwork, address: string): boolean {
 }
 
 /**
- * A free address; undefined if there is none. The search starts at an address that depends on the instance, so that a new container rarely
- * gets the address of the last one that was removed.
+ * Picks a free address; undefined if there is none. The search starts at an address that depends on the instance, so that a new container
+ * rarely gets the address of the last one that was removed.
  */
 function freeAddress(network: UnitNetwork, name: string, taken: ReadonlySet<string>, refused: string | undefined): string | undefined {
   const { first, count } = hostsOf(network);
@@ -95,7 +95,7 @@ function freeAddress(network: UnitNetwork, name: string, taken: ReadonlySet<stri
   return undefined;
 }
 
-/** Whether callers reach a port of the container through one of this machine instead of its own address, or in addition to it. */
+/** Checks whether a container's port is published on this machine, for callers that do not, or not only, use the container's address. */
 export function isPublished(
   snapshot: NodeSnapshot,
   assignment: Assignment,
@@ -113,7 +113,7 @@ export interface AppEndpoint {
   container?: 'own' | 'published' | 'host';
 }
 
-/** The same for an extra port. */
+/** Returns where the agent and the sidecar reach an extra port of the app, given the endpoint of its main port. */
 export function extraEndpoint({ addr, container }: AppEndpoint, { app_port: port, port: inside }: InstancePort): AppEndpoint {
   return { addr, port: container === 'own' ? inside : port, ...(container && { container }) };
 }
@@ -124,7 +124,7 @@ export interface ReachedApp extends Pick<LocalInstance, 'unit' | 'memory'> {
 }
 
 /**
- * Where the agent and the sidecar reach the app; undefined if it has no port, or if the address of its container is not known yet.
+ * Returns where the agent and the sidecar reach the app; undefined if it has no port, or if the address of its container is not known yet.
  * `network`: only needed before the container exists.
  */
 export function appEndpoint({ assignment, unit, memory }: ReachedApp, network?: UnitNetwork): AppEndpoint | undefined {

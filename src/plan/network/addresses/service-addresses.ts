@@ -12,33 +12,33 @@ function findNetwork({ networks }: Networks, service: string, hasIpv6: boolean):
   return networks.known ? networks.value.find(isIt) : undefined;
 }
 
-/** The bridge of the service, where its sidecar listens; undefined if there is none, or if it is unknown. */
+/** Returns the bridge of the service, where its sidecar listens; undefined if there is none, or if it is unknown. */
 export function networkOf(snapshot: Networks, service: string): UnitNetwork | undefined {
   return findNetwork(snapshot, service, false);
 }
 
-/** The second bridge of the service, for containers with IPv6. Docker can't add IPv6 to a bridge that containers use. */
+/** Returns the second bridge of the service, for containers with IPv6. Docker can't add IPv6 to a bridge that containers use. */
 export function ipv6NetworkOf(snapshot: Networks, service: string): UnitNetwork | undefined {
   return findNetwork(snapshot, service, true);
 }
 
-/** The bridge of a new container; undefined until all bridges that it needs exist. */
+/** Returns the bridge of a new container; undefined until all bridges that it needs exist. */
 export function containerNetworkOf(snapshot: Networks, { run, service }: Pick<Assignment, 'run' | 'service'>): UnitNetwork | undefined {
   const network = networkOf(snapshot, service);
   return network && run?.ipv6 ? ipv6NetworkOf(snapshot, service) : network;
 }
 
-/** Whether the assignment uses a sidecar. */
+/** Checks whether the assignment uses a sidecar. */
 export function needsMesh(snapshot: NodeSnapshot, assignment: Assignment): boolean {
   return snapshot.mesh.enabled && assignment.mesh.mode === 'agent';
 }
 
-/** `address:port`, with brackets around an IPv6 address. */
+/** Formats `address:port`, with brackets around an IPv6 address. */
 export function hostPort(addr: string, port: number): string {
   return addr.includes(':') ? `[${addr}]:${port}` : `${addr}:${port}`;
 }
 
-/** The port in a result of `hostPort`. */
+/** Returns the port in a result of `hostPort`. */
 export function portOf(address: string): number {
   return Number(address.slice(address.lastIndexOf(':') + 1));
 }
@@ -48,8 +48,8 @@ function assignmentsOf(snapshot: NodeSnapshot, service: string): readonly Assign
 }
 
 /**
- * The address of a service's local ports: the gateway of its bridge if it has containers, otherwise the address of its apps. Undefined if
- * the bridge is not known yet.
+ * Returns the address of a service's local ports: the gateway of its bridge if it has containers, otherwise the address of its apps.
+ * Undefined if the bridge is not known yet.
  */
 export function localAddress(snapshot: NodeSnapshot, service: string): string | undefined {
   const assignments = assignmentsOf(snapshot, service);
@@ -60,14 +60,14 @@ export function localAddress(snapshot: NodeSnapshot, service: string): string | 
   return assignments.find(({ app, mesh }) => app && mesh.mode === 'agent')?.app?.addr ?? snapshot.appAddr;
 }
 
-/** `address:port` of the service's outbound proxy; undefined if it has none. */
+/** Returns `address:port` of the service's outbound proxy; undefined if it has none. */
 export function controlAddress(snapshot: NodeSnapshot, service: string): string | undefined {
   const address = localAddress(snapshot, service);
   const port = assignmentsOf(snapshot, service).find((assignment) => assignment.mesh.control !== undefined)?.mesh.control;
   return address === undefined || port === undefined ? undefined : hostPort(address, port);
 }
 
-/** A port that the service has chosen on the machine, although a program of the cluster needs it. */
+/** Finds a port that the service has chosen on the machine, although a daemon of the cluster needs it. */
 export function ownPortOf({ ownPorts }: Pick<NodeSnapshot, 'ownPorts'>, assignment: Assignment): number | undefined {
   // On the machine's network, a grant covers the app's own ports.
   const isPublished = assignment.managed && assignment.run?.network !== 'host';

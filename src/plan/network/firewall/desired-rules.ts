@@ -86,7 +86,7 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
   return rules.sort((a, b) => (a.bridge < b.bridge ? -1 : 1));
 }
 
-/** Whether the bridge of a service is to reach a cloud's metadata service, which gives the machine's credentials to every caller. */
+/** Checks whether a service's bridge may reach a cloud's metadata service, which gives the machine's credentials to every caller. */
 export function reachesMetadata(snapshot: NodeSnapshot, service: string): boolean {
   const own = [...snapshot.assignments, ...snapshot.leaving].filter((one) => one.service === service);
   if (own.length === 0 || !own.every(({ run }) => run?.cloud_metadata)) return false;

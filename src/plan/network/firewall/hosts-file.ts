@@ -1,7 +1,7 @@
 // Maintains the lines of an agent in the machine's hosts file. Pure.
 // Guarantees: all other lines stay as they are.
 
-/** The text with these lines between the agent's marks; without lines, the marks go too. */
+/** Returns a hosts file with these lines between the agent's marks; without lines, the marks are removed too. */
 export function hostsAfter(text: string, owner: string, lines: readonly string[]): string {
   const [begin, end] = [`# BEGIN ${owner}`, `# END ${owner}`];
   const all = text.split('\n');

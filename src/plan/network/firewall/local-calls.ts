@@ -11,7 +11,7 @@ import type { UnitNetwork } from '#plan/core/unit.ts';
 import type { Destination, LocalRoute, FirewallRules, LocalCallRules } from '#plan/core/node/firewall-rules.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 
-/** Keeps Docker's chains, and lets its rules pass these calls, before the first container starts. */
+/** Plans to restore Docker's chains, and to let its rules pass calls between bridges, before the first container starts. */
 export function planDockerRule({ engines, packetFilter, policy, trustLevel }: NodeSnapshot): NodeAction[] {
   // Only Docker knows whether it uses these chains.
   if (driversThat(({ isContainer }) => isContainer).some((driver) => engines[driver]?.known === false)) return [];
@@ -56,12 +56,12 @@ export function localCallRulesOf(
 
 const destinationsOf = ({ others, ports }: Ways): Destination[] => [...others, ...ports.flatMap(({ to }) => to)];
 
-/** Whether the rules pass the packets of calls from one bridge to another. */
+/** Checks whether the rules pass the packets of calls from one bridge to another. */
 function allowsCall(rules: FirewallRules | undefined, caller = '', target = ''): boolean {
   return rules?.localCalls?.callers[target]?.includes(caller) === true;
 }
 
-/** Whether `rules` refuse a call that `previous` allowed. */
+/** Checks whether `rules` refuse a call that `previous` allowed. */
 export function endsCalls(previous: FirewallRules, rules: FirewallRules): boolean {
   const before = Object.entries(previous.localCalls?.callers ?? {});
   return before.some(([target, callers]) => callers.some((caller) => !allowsCall(rules, caller, target)));
@@ -154,7 +154,7 @@ function mappedPorts(ready: readonly Container[], instances: readonly LocalInsta
   return { ports, others, hasUdp: false };
 }
 
-/** Whether the kernel may forward calls to a draining instance, which its sidecar does not count. */
+/** Checks whether the kernel may forward calls to a draining instance, which its sidecar does not count. */
 export function mayHaveLocalCalls({ packetFilter }: NodeSnapshot, { memory }: Pick<LocalInstance, 'memory'>): boolean {
   return memory.address !== undefined && packetFilter?.view.known === true && packetFilter.view.value.forwarding !== undefined;
 }

@@ -22,7 +22,7 @@ const entry =
 /** In the last two, one side may still send. */
 const openStates = new Set(['SYN_RECV', 'ESTABLISHED', 'FIN_WAIT', 'CLOSE_WAIT']);
 
-/** `listing`: /proc/net/nf_conntrack, or the output of `conntrack -L`. */
+/** Parses the open connections of local calls from /proc/net/nf_conntrack, or from the output of `conntrack -L`. */
 export function parseLocalConnections(listing: string): LocalConnection[] {
   return listing.split('\n').flatMap((line): LocalConnection[] => {
     const [, protocol, state = '', caller = '', callerPort, target = '', gateway, targetPort, port, mark] = entry.exec(line) ?? [];
@@ -32,7 +32,7 @@ export function parseLocalConnections(listing: string): LocalConnection[] {
   });
 }
 
-/** The network that has this address. */
+/** Returns the network that has this address. */
 export function networkAt(networks: readonly UnitNetwork[], address: string): UnitNetwork | undefined {
   const host = parseSubnet(`${address}/32`);
   return networks.find(({ subnet }) => {
@@ -41,7 +41,7 @@ export function networkAt(networks: readonly UnitNetwork[], address: string): Un
   });
 }
 
-/** The connections between these networks, with their services. The others belong to other agents of the machine. */
+/** Returns the connections between these networks, with their services. The others belong to other agents of the machine. */
 export function withServices(
   networks: readonly UnitNetwork[],
   connections: readonly LocalConnection[],

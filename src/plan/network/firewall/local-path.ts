@@ -19,7 +19,7 @@ const resultsForChange = 3;
 const probeEveryMs = 10_000;
 const doubtEveryMs = 1000;
 
-/** The state after one more test packet. */
+/** Returns the state of the local call path after one more test packet. */
 export function pathAfter(state: PathState, hasPassed: boolean): PathState {
   const [shown, failures] = hasPassed ? (['kernel', state.failures] as const) : (['sidecars', state.failures + 1] as const);
   const isSettled = shown === (state.path ?? 'kernel') || state.doubts + 1 >= resultsForChange;

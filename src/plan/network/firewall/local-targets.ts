@@ -13,13 +13,13 @@ export interface CallRules extends Pick<AccessQuery, 'environment' | 'meshAccess
   hasUnknown: boolean;
 }
 
-/** The services whose containers have a bridge and a sidecar, in order. */
+/** Returns the services whose containers have a bridge and a sidecar, in order. */
 export function bridgedServices(assignments: readonly Assignment[]): string[] {
   const bridged = assignments.filter((one) => one.mesh.mode === 'agent' && appAbilitiesOf(one)?.hasOwnNetwork);
   return [...new Set(bridged.map(({ service }) => service))].sort();
 }
 
-/** The callers that the policies allow without sidecars. */
+/** Returns, for each target, the callers that the policies allow without sidecars. */
 export function callersAfter(previous: ByTarget, services: readonly string[], rules: CallRules): ByTarget {
   return new Map(
     services.map((target) => {
@@ -31,8 +31,8 @@ export function callersAfter(previous: ByTarget, services: readonly string[], ru
 }
 
 /**
- * The ids of the ready instances if all are on this node. `records`: undefined for each unreadable one. Without any record the result is
- * unknown, as the store may have been emptied.
+ * Returns the ids of a service's ready instances if all are on this node. `records`: undefined for each unreadable one. Without any record
+ * the result is unknown, as the store may have been emptied.
  */
 export function readyHere(nodeId: string, records: readonly (ServiceInstance | undefined)[]): string[] | undefined {
   if (records.length === 0) return undefined;

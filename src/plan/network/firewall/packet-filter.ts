@@ -1,4 +1,4 @@
-// Plans when a node writes its firewall, and what waits for the rules. Pure.
+// Plans when a node writes its firewall, and which containers and sidecars must wait for the rules. Pure.
 // Guarantees: what is unknown keeps its rules. Without a trusted store the rules stay as they are, and are restored if another program
 // removes them. They are removed only after the node was, and when nothing of it runs any more. A private port has its rules before a
 // sidecar opens it. Only rules that this run of the agent has written let anything start.
@@ -32,15 +32,15 @@ export function namesOf({ packetFilter, waits }: Pick<NodeSnapshot, 'packetFilte
 }
 
 /**
- * Whether earlier rules may still lead to the sidecars, although names are off now: containers that were created before have no other DNS
- * server. `packetFilter`: undefined if the agent must leave it alone.
+ * Checks whether earlier rules may still lead to the sidecars, although names are off now: containers that were created before have no
+ * other DNS server. `packetFilter`: undefined if the agent must leave it alone.
  */
 export function mayHaveNames(packetFilter: PacketFilterSnapshot | undefined): boolean {
   const view = packetFilter?.view;
   return !view?.known || (view.value.table !== 'absent' && view.value.conflict === undefined);
 }
 
-/** Whether containers must not be created yet: if the kernel refuses the rules, they need other DNS servers. */
+/** Checks whether containers must not be created yet: if the kernel refuses the rules, they need other DNS servers. */
 export function areNamesUnproven({ names, packetFilter }: NodeSnapshot): boolean {
   return names !== undefined && packetFilter?.view.known === true && packetFilter.view.value.table === 'absent';
 }
@@ -55,17 +55,17 @@ function writtenRuleOf(snapshot: NodeSnapshot, bridge: string | undefined): Brid
   return writtenRulesOf(snapshot)?.bridges.find((one) => one.bridge === bridge);
 }
 
-/** Whether a new container must not start yet, because its bridge has no rules: it would have neither names nor protection. */
+/** Checks whether a new container must not start yet, because its bridge has no rules: it would have neither names nor protection. */
 export function isFilterPending(snapshot: NodeSnapshot, { bridge }: UnitNetwork): boolean {
   return workingFilter(snapshot) !== undefined && bridge !== undefined && !writtenRuleOf(snapshot, bridge);
 }
 
-/** Whether no sidecar may start yet, because the machine has no rules: all users would reach the ports of its saved configuration. */
+/** Checks whether sidecars must wait for the firewall: without rules, all users would reach the ports of their saved configuration. */
 export function isTablePending(snapshot: NodeSnapshot): boolean {
   return workingFilter(snapshot)?.table === 'absent';
 }
 
-/** Whether the sidecar must not get new local ports of a service yet, because all users of the machine would reach them. */
+/** Checks whether the sidecar must not get new local ports of a service yet, because all users of the machine would reach them. */
 export function arePortsPending(snapshot: NodeSnapshot, service: string): boolean {
   if (!workingFilter(snapshot) || snapshot.trustLevel !== 'trusted' || !networksOf(snapshot)) return false;
   const known = new Set([...localAddressesIn(snapshot.mesh.files.get(service)?.config), ...privateSidecarPortsOf(snapshot).map(addressOf)]);
@@ -74,7 +74,7 @@ export function arePortsPending(snapshot: NodeSnapshot, service: string): boolea
     .some((port) => port.access === 'private' && port.state !== 'refused' && !known.has(addressOf(port)));
 }
 
-/** Whether a container on the machine's network must not start yet, because no rule has its cgroup: it would count as its user. */
+/** Checks whether a container on the machine's network must not start yet, because no rule has its cgroup: it would count as its user. */
 export function isHostFilterPending({ clusterId, nodeId, packetFilter, waits }: NodeSnapshot, { run, service }: Assignment): boolean {
   if (run?.network !== 'host' || !packetFilter?.view.known || !packetFilter.cgroups?.known || waits.has(packetFilterKey)) return false;
   const own = packetFilter.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service));
@@ -82,15 +82,15 @@ export function isHostFilterPending({ clusterId, nodeId, packetFilter, waits }: 
 }
 
 /**
- * Whether a new container must not start yet, because the sidecar of its service does not answer DNS queries. If that sidecar fails, the
- * node has a condition, and the container starts without names.
+ * Checks whether a new container must not start yet, because the sidecar of its service does not answer DNS queries. If that sidecar fails,
+ * the node has a condition, and the container starts without names.
  */
 export function isSidecarPending(snapshot: NodeSnapshot, service: string): boolean {
   // The sidecar of a whole node already runs, and learns of a service while its container is created.
   return snapshot.names !== undefined && snapshot.mesh.isolation !== 'node' && isSidecarStarting(snapshot, service);
 }
 
-/** Whether the sidecar does not serve a service yet, and has not failed. */
+/** Checks whether the sidecar does not serve a service yet, and has not failed. */
 export function isSidecarStarting({ mesh, waits }: NodeSnapshot, service: string): boolean {
   if (mesh.served.has(service) || !mesh.processes.known) return false;
   const process = meshProcessOf(mesh.isolation, service);
@@ -98,7 +98,7 @@ export function isSidecarStarting({ mesh, waits }: NodeSnapshot, service: string
   return !isDown && !waits.has(`process/${process}`) && !waits.has(meshKey(service));
 }
 
-/** Why a container with `run.internal` must not start: without its rule, it would reach other networks. */
+/** Returns why a container with `run.internal` must not start: without its rule, it would reach other networks. */
 export function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   if (!assignment.run?.internal) return undefined;
   const { packetFilter, waits } = snapshot;
@@ -111,7 +111,7 @@ export function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Re
   return failed ? reasonOf('internal_open', { problem: failed.message }) : reasonOf('network_pending', { service: assignment.service });
 }
 
-/** Why a container must not start: its bridge is still open to the metadata service for other instances, or not yet for this one. */
+/** Returns why a container must wait: its bridge is still open to the metadata service for other instances, or not yet for this one. */
 export function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const { run, service } = assignment;
   const [view, bridge] = [snapshot.packetFilter?.view, containerNetworkOf(snapshot, assignment)?.bridge];
@@ -121,7 +121,7 @@ export function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Re
   return (run?.cloud_metadata ? !isOpen && willOpen() : isOpen) ? reasonOf('network_pending', { service }) : undefined;
 }
 
-/** Whether an agent that should be able to load its rules can't. An agent without root never could. */
+/** Checks whether an agent that runs as root fails to load its firewall rules. An agent without root never could load them. */
 export function isFilterBroken({ packetFilter, waits }: NodeSnapshot): boolean {
   return packetFilter?.agentUid === 0 && (!packetFilter.view.known || waits.has(packetFilterKey));
 }

@@ -45,7 +45,7 @@ export interface AddressDecisions {
 
 const dayMs = 86_400_000;
 
-/** Which address records to create, release, renew and delete. */
+/** Decides which address records to create, release, renew and delete. */
 export function decideAddresses(facts: AddressFacts): AddressDecisions {
   const decisions: AddressDecisions = { creations: [], releases: [], renewals: [], deletions: [], unaddressed: new Map() };
   const addressed = new Set<string>();
@@ -79,12 +79,12 @@ export function decideAddresses(facts: AddressFacts): AddressDecisions {
   return decisions;
 }
 
-/** Names lead to the main port only. */
+/** Returns the stack, aliases and networks for the address of a port. Only the main port has them. */
 function namingOf(namings: AddressFacts['namings'], { port, service }: CalledPort): Naming {
   return (port === undefined && namings.get(service)) || {};
 }
 
-/** The record of an address in use, or undefined if it is up to date. */
+/** Returns the updated record of an address in use, or undefined if it is up to date. */
 function renew({ namings }: AddressFacts, { record }: AddressEntry): ServiceAddress | undefined {
   const { released_at: _released, stack, aliases, networks, every_port, ...rest } = record;
   const before: Naming = {
@@ -98,31 +98,31 @@ function renew({ namings }: AddressFacts, { record }: AddressEntry): ServiceAddr
   return isCurrent ? undefined : { ...rest, ...naming };
 }
 
-/** An address that stays only because a record is unreadable can still lose an alias. */
+/** Updates an address that stays only because a record is unreadable: it can still lose an alias. */
 function renewInUse(facts: AddressFacts, entry: AddressEntry): AddressDecisions['renewals'] {
   const record = entry.record.released_at === undefined ? renew(facts, entry) : undefined;
   return record ? [{ entry, record }] : [];
 }
 
-/** Whether an unreadable record may have the address of a name: that of any name that is older. */
+/** Returns a test of whether an unreadable record may hold a name's address, which is so for any name older than that record. */
 function unreadableTest({ names, range, unknownSince = Number.POSITIVE_INFINITY, unreadable }: AddressFacts): (name: string) => boolean {
   const revisions = [...unreadable].filter(([address]) => isInServiceRange(range, address)).map(([, modRevision]) => modRevision);
   const brokenAt = Math.max(0, ...revisions);
   return (name) => Math.min(names.get(name) ?? 0, unknownSince) < brokenAt;
 }
 
-/** How many names can have an address: the network's first and last address and the DNS server's are reserved. */
+/** Returns how many names can have an address: the network's first and last address and the DNS server's are reserved. */
 export function capacityOf({ size }: ServiceRange): number {
   return size - 3;
 }
 
-/** False for a text that is not an IPv4 address: its number is NaN. */
+/** Checks whether a name can have this address of the range. False for a text that is not an IPv4 address: its number is NaN. */
 function isUsable(range: ServiceRange, address: string): boolean {
   const at = numberOfAddress(address) - range.first;
   return at >= 2 && at < range.size - 1;
 }
 
-/** The address that a name keeps if it has several: one in use, and among these the one that was written first. */
+/** Returns the address that a name keeps if it has several: one in use, and among these the one that was written first. */
 function preferred(range: ServiceRange, entries: readonly AddressEntry[]): AddressEntry | undefined {
   const rank = ({ record }: AddressEntry): number => (record.released_at === undefined ? 0 : 1);
   const usable = entries.filter(({ record }) => isUsable(range, record.address));
@@ -152,7 +152,7 @@ function create({ addresses, namings, range, unreadable }: AddressFacts, names: 
   }
 }
 
-/** The first free address from the hash of the name on, so that a name usually gets the same address again. */
+/** Returns the first free address from the hash of the name on, so that a name usually gets the same address again. */
 function freeAddress(range: ServiceRange, name: string, used: ReadonlySet<number>): number {
   const count = capacityOf(range);
   let at = Number.parseInt(sha256Hex(name).slice(0, 12), 16) % count;

@@ -11,7 +11,7 @@ import { nameAccessOf } from '#plan/grants/reserved.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';
 
-/** Services that get no address, and why. Costs next to nothing while addresses are free and all their records are valid. */
+/** Finds the services that get no address, and why. It is cheap while addresses are free and all their records are valid. */
 export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, Explained> {
   const { addresses, invalid, meta } = snapshot.tables;
   const broken = [...invalid.values()].filter(({ kind }) => kind === 'service-address').map(({ key }) => key);
@@ -25,7 +25,7 @@ export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, 
   return new Map([...decideAddresses(facts).unaddressed].map(([name, why]) => [parseCalledName(name).service, reasons[why]]));
 }
 
-/** Undefined if the range is unknown. */
+/** Collects the facts for deciding about addresses; undefined if the service range is unknown. */
 export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): AddressFacts | undefined {
   const { tables, nowMs } = snapshot;
   if (!tables.meta) return undefined;
@@ -48,7 +48,10 @@ export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): Addr
   };
 }
 
-/** An alias that needs a grant leads nowhere without it. `isKept`: the service has no valid record, and keeps the names of its address. */
+/**
+ * Returns each service's stack, aliases and networks, without aliases that lack their grant. `isKept`: the service has no valid record, and
+ * keeps the names of its address.
+ */
 function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean): Map<string, Naming> {
   const [namings, reserved] = [new Map<string, Naming>(), reservedIn(tables)];
   const kept = [...tables.addresses.values()].flatMap(({ record }) =>
@@ -69,7 +72,7 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
   return namings;
 }
 
-/** All services, their extra ports (`back:9443`) and the names that records mention, with the lowest create_revision of these records. */
+/** Returns all services, their extra ports (`back:9443`) and the names that records mention, each with its lowest create_revision. */
 function namesOf({ policies, services }: ClusterTables): Map<string, number> {
   const names = new Map<string, number>();
   const add = (name: string, revision: number): void => {

@@ -10,7 +10,7 @@ import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import { decideAddresses } from './addresses.ts';
 import { factsOf } from './facts.ts';
 
-/** The writes of address records, as one transaction for each service. */
+/** Plans the writes of address records, as one transaction for each service. */
 export function planAddresses(snapshot: ClusterSnapshot): ClusterAction[] {
   const facts = factsOf(snapshot, confirmedNowMs(snapshot));
   if (!facts) return [];

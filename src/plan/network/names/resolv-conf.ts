@@ -22,7 +22,7 @@ export function planResolvConf(snapshot: NodeSnapshot): Steps {
   return { actions: [{ kind: 'write_resolv_conf', key: resolvConfKey, content, reason }], blocked: [] };
 }
 
-/** Undefined if the file must stay as it is. */
+/** Returns the desired content of the containers' resolv.conf; undefined if the file must stay as it is. */
 function contentOf(snapshot: Seen): string | undefined {
   const { machine, text } = snapshot.packetFilter?.resolvConf ?? {};
   const server = serverOf(snapshot);
@@ -38,7 +38,7 @@ function serverOf({ names, packetFilter }: Seen): string | undefined {
   return isNew || mayHaveNames(packetFilter) ? undefined : dockerDns;
 }
 
-/** As Docker writes it on a bridge: with the search domains and options of the machine's own file, `machine`. */
+/** Renders a resolv.conf as Docker does on a bridge: with the search domains and options of the machine's own file, `machine`. */
 export function resolvConfOf(server: string, machine: string): string {
   const search = linesOf('search', machine).at(-1) ?? [];
   const options = linesOf('options', machine).at(-1) ?? [];
@@ -53,7 +53,7 @@ export function resolvConfOf(server: string, machine: string): string {
   return `${[...lines, `options ${options.join(' ')}`].join('\n')}\n`;
 }
 
-/** The words of each line with this keyword, without comments. */
+/** Returns the words of each line with this keyword, without comments. */
 function linesOf(keyword: string, text: string): string[][] {
   const lines = text.split('\n').map((line) =>
     line
@@ -64,12 +64,12 @@ function linesOf(keyword: string, text: string): string[][] {
   return lines.filter(([first]) => first === keyword).map((words) => words.slice(1));
 }
 
-/** Whether new containers must wait for the file. If it can't be written, they use Docker's server. */
+/** Checks whether new containers must wait for the file. If it can't be written, they use Docker's server. */
 export function isResolvConfPending({ names, packetFilter, waits }: NodeSnapshot): boolean {
   return names !== undefined && packetFilter !== undefined && packetFilter.resolvConf.text === undefined && !waits.has(resolvConfKey);
 }
 
-/** How a new container finds the names of services. */
+/** Returns the DNS settings with which a new container finds the names of services. */
 export function dnsOf({ names, packetFilter }: Seen, run: Run): Pick<UnitSpec, 'dns' | 'resolvConf'> {
   const { path, text } = packetFilter?.resolvConf ?? {};
   return {
@@ -78,17 +78,17 @@ export function dnsOf({ names, packetFilter }: Seen, run: Run): Pick<UnitSpec, '
   };
 }
 
-/** Otherwise Docker would give a container that joins a network the file of all containers, and writable. */
+/** Returns the resolv.conf for a container that joins a network. Without it, Docker would mount the file of all containers, writable. */
 export function joinedResolvConfOf(run: Run, { resolvConf }: Pick<Unit, 'resolvConf'> = {}): Pick<UnitSpec, 'resolvConf'> {
   return run.join?.network && resolvConf !== undefined && !hasOwn(run) ? { resolvConf } : {};
 }
 
-/** Whether the container has the file of a previous data directory: without that file, it would start without a DNS server. */
+/** Checks whether the container has the file of a previous data directory: without that file, it would start without a DNS server. */
 export function isResolvConfLost({ packetFilter }: Seen, { run }: { run?: Run }, { resolvConf }: Unit): boolean {
   return packetFilter !== undefined && resolvConf !== undefined && resolvConf !== packetFilter.resolvConf.path && !hasOwn(run ?? {});
 }
 
-/** Services with running containers that ask another DNS server than the sidecar, because names were off at their creation. */
+/** Returns the services with running containers that ask another DNS server than the sidecar, because names were off at their creation. */
 export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
   const { assignments, names } = snapshot;
   const units = knownUnits(snapshot, networkDriverOf(snapshot));
@@ -103,12 +103,12 @@ export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
   return [...new Set(assignments.filter(isNameless).map(({ service }) => service))].sort();
 }
 
-/** Whether Docker must write the file, and pass queries on: the service has DNS settings of its own, or may write some, as VPN clients do. */
+/** Checks whether a service has DNS settings, or may write some, as VPN clients do. Docker must then write the file, and relay queries. */
 function hasSettings({ dns = [], dns_options: options = [], dns_search: search = [], network, sandbox }: Run): boolean {
   return [...dns, ...options, ...search].length > 0 || (network === undefined && sandbox?.cap_add?.includes('NET_ADMIN') === true);
 }
 
-/** Whether the service mounts its own /etc/resolv.conf. */
+/** Checks whether the service mounts its own /etc/resolv.conf. */
 function hasOwn(run: Run): boolean {
   return networkFilesOf(run).includes('/etc/resolv.conf');
 }

@@ -7,7 +7,7 @@ import { toPort } from './syntax.ts';
 /** Bit of the packet mark for a sidecar's connections to these apps. */
 const calledMark = '0x04000000';
 
-/** Matches packets of a socket in the cgroup: the sender's in an output chain, the receiver's in an input chain. */
+/** Renders a match for packets of a socket in the cgroup: the sender's in an output chain, the receiver's in an input chain. */
 export function inCgroup({ path }: Pick<Cgroup, 'path'>): string {
   return `socket cgroupv2 level 1 "${path}"`;
 }
@@ -43,7 +43,7 @@ export function hostMarkRules(services: readonly HostService[], range: string): 
   return services.map(({ cgroup }, at) => `${inCgroup(cgroup)} ip daddr ${range} ct mark set ${callerMark + at}`);
 }
 
-/** Gives marked connections their source: loopback is that of no service. `accepted`: the condition for connections to the sidecar. */
+/** Renders rules that give marked connections a source, as loopback identifies no service. `accepted`: matches those to the sidecar. */
 export function hostSourceRules(services: readonly HostService[], accepted: string): string[] {
   return services.map(({ caller }, at) => `${accepted} ct mark ${callerMark + at} snat ip to ${caller?.address ?? '127.0.0.1'}`);
 }

@@ -40,7 +40,7 @@ export function localCallsScript(table: string, { callers, isProven, routes }: L
   return `table inet ${table} {\n${body.join('\n')}\n}\n`;
 }
 
-/** Gives a test packet the mark, the translations and the checks of a call. */
+/** Renders the chains that give a test packet the mark, the translations and the checks of a call. */
 function probeChains(routes: readonly LocalRoute[]): string[] {
   const targets = routes.flatMap(({ address, others, ports }) =>
     [...others, ...ports.flatMap(({ to }) => to)].slice(0, 1).map((to) => `${address} : ${to.address}`),
@@ -70,7 +70,7 @@ function routeChains(routes: readonly LocalRoute[]): string[] {
   ];
 }
 
-/** Moves UDP flows to another zone when their containers change. A flow would keep its destination as long as the caller sends. */
+/** Renders rules that move UDP flows to a new zone when their containers change. Otherwise an active flow keeps its destination. */
 function zoneRules(routes: readonly LocalRoute[]): string[] {
   const zoneOf = ({ others }: LocalRoute): number => (Number.parseInt(sha256Hex(JSON.stringify(others)).slice(0, 8), 16) % 65_535) + 1;
   return ['meta l4proto != udp accept', ...routes.map((route) => `${from(route)} ct original zone set ${zoneOf(route)}`)];

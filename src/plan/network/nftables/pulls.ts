@@ -31,7 +31,7 @@ export function pullRules(table: string, cgroup: string, open: readonly LocalPor
   ]);
 }
 
-/** Whether Docker has a connection, which may belong to a pull: a deployer's registry can be local too. `sockets`: the output of `ss -Htunp`. */
+/** Checks whether Docker has a connection, which may be a pull: a deployer's registry can be local too. `sockets`: from `ss -Htunp`. */
 export function mayStillPull(sockets: string, program = 'dockerd'): boolean {
   return sockets.includes(`("${program}",`);
 }

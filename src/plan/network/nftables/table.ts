@@ -175,7 +175,7 @@ const strangers = 'strangers';
 /** A socket that is bound to the interface of a container sends past its bridge. */
 const toInterface = 'oifname "veth*" fib daddr type { broadcast, multicast }';
 
-/** Refuses to any user what the output chain refuses to a user without a service. */
+/** Renders a chain that refuses to any user what the output chain refuses to a user without a service. */
 function strangersChain(): string {
   return chain(strangers, undefined, [
     'oifname @bridges ct status dnat accept',
@@ -231,7 +231,7 @@ function toLocalBridge(uplinks: readonly string[] = []): string {
   return `meta oifkind "bridge"${uplinks.length === 0 ? '' : ` oifname != ${list(uplinks.map(quoted))}`}`;
 }
 
-/** Keeps internal bridges from other networks. Answers pass, and so do calls to virtual addresses: the policies decide about these. */
+/** Renders the chain that isolates internal bridges. Replies pass, and so do calls to virtual addresses, which the policies decide. */
 function internalChains({ bridges, range }: FirewallRules): string[] {
   const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [quoted(bridge)] : []));
   const rules = [
@@ -243,7 +243,7 @@ function internalChains({ bridges, range }: FirewallRules): string[] {
   return internal.length === 0 ? [] : [chain('internal', 'filter hook forward priority -2', rules)];
 }
 
-/** Keeps containers from a cloud's metadata service. DNS and NTP, which clouds serve at the same addresses, stay open. */
+/** Renders the chains that keep containers from a cloud's metadata service. DNS and NTP, served at the same addresses, stay open. */
 function metadataChains({ bridges }: FirewallRules): string[] {
   const rules = [
     'iifname != @bridges accept',

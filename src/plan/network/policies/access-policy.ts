@@ -37,12 +37,12 @@ export interface AccessDecision {
 
 type AccessPolicy = MTLSPolicy & { access: Access };
 
-/** The default for clusters without a `mesh_access`. */
+/** Returns the cluster's `mesh_access`, which is `allow` by default. */
 export function meshAccessOf(meta: Pick<ClusterMeta, 'mesh_access'> | undefined): Access {
   return meta?.mesh_access ?? 'allow';
 }
 
-/** Whether a caller may call the target. `source`: the service in its certificate; undefined if it has no identity. */
+/** Decides whether a caller may call the target. `source`: the service in its certificate; undefined if it has no identity. */
 export function accessOf(query: AccessQuery, source: string | undefined): AccessDecision {
   const decision = decide(query, source ?? anyService);
   if (source !== undefined || !decision.allowed) return decision;
@@ -65,7 +65,7 @@ export function describeAccess(rule: AccessRule): string {
   }
 }
 
-/** What a policy says about access. Without `access`, it allows the call if it names both services, and otherwise decides only the mode. */
+/** Returns the access that a policy states. Without `access`, it allows the call if it names both services, and else states none. */
 export function statedAccessOf({ access, source_service: source, target_service: target }: MTLSPolicy): Access | undefined {
   return access ?? (source === anyService || target === anyService ? undefined : 'allow');
 }

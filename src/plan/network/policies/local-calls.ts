@@ -4,12 +4,12 @@ import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { accessOf, type AccessQuery } from './access-policy.ts';
 import { resolvePolicy } from './mtls-policy.ts';
 
-/** Whether the service asks for something that only sidecars do. */
+/** Checks whether the service asks for something that only sidecars do. */
 export function needsSidecars({ mtls_required: isRequired, traffic }: Pick<Service, 'mtls_required' | 'traffic'>): boolean {
   return isRequired === true || traffic?.max_requests !== undefined;
 }
 
-/** Whether the policies let `source` call the target without sidecars. A bridge cannot forward a call to itself. */
+/** Checks whether the policies let `source` call the target without sidecars. A bridge cannot forward a call to itself. */
 export function mayCallLocally(query: Omit<AccessQuery, 'targetService'>, source: string): boolean {
   if (source === query.target) return false;
   const { mode, rule, speaks } = resolvePolicy({ ...query, source, targetService: undefined });
@@ -18,7 +18,7 @@ export function mayCallLocally(query: Omit<AccessQuery, 'targetService'>, source
   return accessOf(query, speaks === 'mtls' ? source : undefined).allowed;
 }
 
-/** The ready instances of a service; empty unless all are on one node. */
+/** Returns the ready instances of a service; empty unless all are on one node. */
 export function readyOnOneNode(instances: readonly ServiceInstance[]): ServiceInstance[] {
   const ready = instances.filter(({ desired = 'running', state }) => desired === 'running' && state === 'ready');
   return ready.every(({ node_id: node }) => node === ready[0]?.node_id) ? ready : [];

@@ -85,7 +85,7 @@ export function resolvePolicy(query: PolicyQuery): Resolution {
   return needsIdentity ? fill(rowOfMode.mtls, environment, { from: 'access' }) : standard;
 }
 
-/** Applies if neither a policy nor the target decides. */
+/** Returns the default resolution, which applies if neither a policy nor the target decides. */
 function standardOf(environment: Environment, settings: ModeSettings | undefined): Resolution {
   if (settings && settings.fallback !== 'auto')
     return fill(rowOfMode[settings.fallback], environment, { from: 'default_mode', mode: settings.fallback });
@@ -95,7 +95,7 @@ function standardOf(environment: Environment, settings: ModeSettings | undefined
 /** A caller as its handshake identified it. */
 export type Caller = { transport: 'mtls'; source: string } | { transport: 'tls' | 'plain' };
 
-/** Whether the target admits a caller, and the rule that decided. */
+/** Decides whether the target admits a caller, and returns the rule that decided. */
 export function admits(query: Omit<PolicyQuery, 'source'>, caller: Caller): { admitted: boolean; rule: PolicyRule } {
   const sources = caller.transport === 'mtls' ? [caller.source] : [anyService, ...namedSources(query, hasMode)];
   const rows = sources.map((source) => resolvePolicy({ ...query, source }));
@@ -113,8 +113,8 @@ export interface AnonymousOpening {
 }
 
 /**
- * Policies that open a target to anonymous callers, because a caller without a certificate can't be distinguished from the allowed source.
- * To close the target, the operator changes the policy for that source to strict with mTLS required.
+ * Finds the policies that open a target to anonymous callers, because a caller without a certificate can't be distinguished from the
+ * allowed source. To close the target, the operator changes the policy for that source to strict with mTLS required.
  */
 export function anonymousOpenings(query: Omit<PolicyQuery, 'source'>): AnonymousOpening[] {
   const closed = resolvePolicy({ ...query, source: anyService }).accepts;

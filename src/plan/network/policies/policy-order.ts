@@ -23,7 +23,7 @@ export interface DecidingPolicy {
 
 type Selection<P extends MTLSPolicy> = (policy: MTLSPolicy) => policy is P;
 
-/** The most specific of the selected policies that apply to calls from `source`. */
+/** Returns the most specific of the selected policies that apply to calls from `source`. */
 export function mostSpecific<P extends MTLSPolicy>(scope: PolicyScope, source: string, isSelected: Selection<P>): P | undefined {
   let best: { policy: P; rank: number; at: number } | undefined;
   for (const policy of scope.policies) {
@@ -35,7 +35,7 @@ export function mostSpecific<P extends MTLSPolicy>(scope: PolicyScope, source: s
   return best?.policy;
 }
 
-/** Services that the selected policies for the target list as callers. */
+/** Returns the services that the selected policies for the target list as callers. */
 export function namedSources(scope: PolicyScope, isSelected: (policy: MTLSPolicy) => boolean): string[] {
   const names = new Set<string>();
   for (const policy of scope.policies) {
@@ -51,12 +51,12 @@ export function decidingPolicy({ policy_id, source_service, target_service }: MT
   return { from: 'policy', policyId: policy_id, source: source_service, target: target_service };
 }
 
-/** `policy ID (SOURCE → TARGET)`. */
+/** Formats a policy as `policy ID (SOURCE → TARGET)`. */
 export function describePolicy({ policyId, source, target }: DecidingPolicy): string {
   return `policy ${policyId} (${source} → ${target})`;
 }
 
-/** 0 exact pair, 1 `*` → target, 2 source → `*`, 3 `*` → `*`; undefined if the policy does not apply to the pair. */
+/** Ranks a policy for a pair: 0 exact, 1 `*` → target, 2 source → `*`, 3 `*` → `*`; undefined if it does not apply. */
 function rankOf(policy: MTLSPolicy, scope: PolicyScope, source: string): number | undefined {
   if (policy.environment !== scope.environment) return undefined;
   const anySource = policy.source_service === anyService;
@@ -66,7 +66,7 @@ function rankOf(policy: MTLSPolicy, scope: PolicyScope, source: string): number 
   return (anySource ? 1 : 0) + (anyTarget ? 2 : 0);
 }
 
-/** Order within a rank: the newest first, policies without updated_at last, then by policy_id. */
+/** Checks whether a policy precedes another of its rank: the newest first, those without updated_at last, then by policy_id. */
 function isPreferred(policy: MTLSPolicy, at: number, than: { policy: MTLSPolicy; at: number }): boolean {
   return at === than.at ? policy.policy_id < than.policy.policy_id : at > than.at;
 }

@@ -13,7 +13,7 @@ export const reportEveryMs = 3 * 3_600_000;
 /** After this long without a report, calls may be missing. */
 export const silentMs = 2 * reportEveryMs;
 
-/** The latest sighting of each pair of services, the latest first. */
+/** Returns the latest sighting of each pair of services, the latest first. */
 export function latestCalls(calls: readonly CallView[]): CallView[] {
   const latest = new Map<string, CallView>();
   for (const one of calls.toSorted((a, b) => b.last_seen - a.last_seen)) {
@@ -23,7 +23,7 @@ export function latestCalls(calls: readonly CallView[]): CallView[] {
   return [...latest.values()].slice(0, mostCalls);
 }
 
-/** The next report of a node; undefined if the previous one is recent and has all callers. */
+/** Returns the next report of a node; undefined if the previous one is recent and has all callers. */
 export function nextReport(nodeId: string, before: SeenCalls | undefined, seen: readonly CallView[], nowMs: number): SeenCalls | undefined {
   const reported = (before?.calls ?? []).map((one) => ({ ...one, last_seen: parseTimestamp(one.last_seen) ?? 0 }));
   const calls = latestCalls([...reported, ...seen]).filter((one) => nowMs - one.last_seen < dayMs);

@@ -30,7 +30,7 @@ export interface Suggestions {
 /** A policy id is a DNS label. */
 const longestId = 63;
 
-/** One policy for each recent call that `mesh_access: deny` would refuse. Calls that a policy denies get none. */
+/** Suggests a policy for each recent call that `mesh_access: deny` would refuse. Calls that a policy denies get none. */
 export function suggestPolicies(facts: SuggestionFacts): Suggestions {
   const taken = new Set(facts.policies.map(({ policy_id: id }) => id));
   const found: Suggestions = { policies: [], anonymous: [], incomplete: incompleteNodes(facts) };
@@ -56,7 +56,7 @@ interface Call {
   nodes: string[];
 }
 
-/** Calls between existing services, by target and source. */
+/** Returns the recent calls between existing services, sorted by target and source. */
 function recentCalls({ reports, services, nowMs }: SuggestionFacts): Call[] {
   const calls = new Map<string, Call>();
   for (const { node_id: node, calls: reported } of reports) {

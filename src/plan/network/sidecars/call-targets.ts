@@ -21,7 +21,7 @@ type Basis = { sites: ReadonlyMap<string, string>; touched: number | undefined }
 
 const lastSites = new WeakMap<ClusterTables, ReadonlyMap<string, string>>();
 
-/** The same object while no site changes. */
+/** Returns the site of each node, as the same object while no site changes. */
 function currentSites(tables: ClusterTables): ReadonlyMap<string, string> {
   const [sites, last] = [sitesOf(tables), lastSites.get(tables)];
   if (last?.size === sites.size && [...sites].every(([id, site]) => last.get(id) === site)) return last;
@@ -36,7 +36,7 @@ function isMatching(tables: ClusterTables, sites: ReadonlyMap<string, string>, s
   return basis ? basis.sites === sites && basis.touched === tables.touched.get(name) : sites.size === 0;
 }
 
-/** One write for each record that differs from its service. */
+/** Plans a write for each call target record that differs from its service. */
 export function planCallTargets(tables: ClusterTables): ClusterAction[] {
   const invalid = indexInvalid(tables.invalid);
   const asked = new Set(publishedAuth(tables).map(({ auth }) => auth.service));
@@ -56,7 +56,7 @@ interface Facts {
   sites: ReadonlyMap<string, string>;
 }
 
-/** A sidecar finds its own site in the record of its service, and so does that of routes. */
+/** Plans the call target record of `ingress`: like any sidecar, that of routes finds its own site in the record of its service. */
 function planIngressTarget({ invalid, sites, tables }: Facts): ClusterAction[] {
   const [current, broken] = [tables.targets.get(reservedService), invalid.targets.get(reservedService)];
   const part = sitePartOf(tables, invalid, sites, reservedService);
@@ -67,7 +67,7 @@ function planIngressTarget({ invalid, sites, tables }: Facts): ClusterAction[] {
   return [{ kind: 'target_write', key, reason: 'the sites of ingress nodes changed', writes, guards: [] }];
 }
 
-/** `isAsked`: a route has it in `forward_auth`. */
+/** Plans the call target record of one service. `isAsked`: a route has it in `forward_auth`. */
 function planTarget({ invalid, sites, tables }: Facts, name: string, isAsked: boolean): ClusterAction[] {
   const [service, current, broken] = [tables.services.get(name), tables.targets.get(name), invalid.targets.get(name)];
   const isInvalid = invalid.services.has(name);
@@ -94,7 +94,7 @@ function planTarget({ invalid, sites, tables }: Facts, name: string, isAsked: bo
   return [{ kind: 'target_write', key, reason: record ? 'its service changed' : 'its service is deleted', writes, guards }];
 }
 
-/** What the published routes ask, each with the service of its route. */
+/** Returns the `forward_auth` of each published route, with the route's service. */
 export function publishedAuth(tables: ClusterTables): { source: string; auth: ForwardAuth }[] {
   return [...tables.ingress.values()].flatMap(({ record }) =>
     record.routes.flatMap(({ auth_addr: addr, forward_auth: auth, service }) => (auth && addr ? [{ source: service, auth }] : [])),

@@ -49,7 +49,7 @@ function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<s
   return Map.groupBy(known, ({ assignment }) => assignment.service);
 }
 
-/** Whether a port of the machine may be that of another program: the app never started, or can't start again. */
+/** Checks whether another process may have the app's port on the machine: the app never started, or can't start again. */
 function lacksPorts({ mesh, waits }: NodeSnapshot, work: LocalInstance): boolean {
   const { assignment, name, refusal, unit } = work;
   if (!assignment.managed) return false;
@@ -152,20 +152,20 @@ function desiredConfigOf(snapshot: NodeSnapshot, service: string, list: readonly
   };
 }
 
-/** Whether the sidecar accepts calls for this instance. It may serve other instances of the service, but not this one yet. */
+/** Checks whether the sidecar accepts calls for this instance. It may serve other instances of the service, but not this one yet. */
 export function isServed({ mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> }, assignment: Assignment): boolean {
   const served = mesh.served.get(assignment.service);
   return served !== undefined && (!listens(assignment) || served.instances.includes(assignment.instance_id));
 }
 
-/** Whether the sidecar listens at the mesh ports of this instance. Until then, another program may. */
+/** Checks whether the sidecar listens at the mesh ports of this instance. Until then, another program may. */
 export function hasMeshPorts(served: NodeSnapshot['mesh']['served'], { instance_id: id, service }: Assignment): boolean {
   return served.get(service)?.instances.includes(id) === true;
 }
 
 /**
- * Whether a running sidecar is not up to date: it has an old configuration or old roots, lacks an instance, or can't listen on a port. The
- * agent must ask, as a sidecar opens its ports only after it has read the policies, and does not report when it is done.
+ * Checks whether a running sidecar is not up to date: it has an old configuration or old roots, lacks an instance, or can't listen on a
+ * port. The agent must ask, as a sidecar opens its ports only after it has read the policies, and does not report when it is done.
  */
 export function isMeshPending(
   { files, served }: Pick<NodeSnapshot['mesh'], 'files' | 'served'>,
@@ -188,8 +188,8 @@ export function isMeshPending(
 }
 
 /**
- * Why an instance can't serve although its sidecar runs: another process listens on one of the sidecar's ports, and would receive the calls
- * of its callers or of the app itself.
+ * Returns why an instance can't serve although its sidecar runs: another process listens on one of the sidecar's ports, and would receive
+ * the calls of its callers or of the app itself.
  */
 export function takenPort(snapshot: Parameters<typeof takenAddresses>[0], assignment: Assignment): Reason | undefined {
   const taken = takenAddresses(snapshot, assignment.service);
@@ -260,8 +260,8 @@ export function planMesh(snapshot: NodeSnapshot, work: readonly LocalInstance[])
 }
 
 /**
- * Whether to request a certificate. Controllers sign only for services that are assigned here; a service that only drains gets no first
- * one.
+ * Checks whether to request a certificate. Controllers sign only for services that are assigned here; a service that only drains gets no
+ * first one.
  */
 function isCertificateDue(snapshot: NodeSnapshot, service: string, list: readonly LocalInstance[]): boolean {
   const certificate = snapshot.mesh.certificates.get(service);

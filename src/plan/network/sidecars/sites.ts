@@ -1,15 +1,15 @@
-// The sites of nodes.
+// Reads the `site` labels of nodes, so that sidecars can prefer instances at their own site.
 // Guarantees: pure; reads only the label of a node's record, which no report changes.
 import type { CallTarget, Node } from '#model/core/generated.ts';
 import type { InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-/** Undefined if the label is missing or empty. */
+/** Returns a node's `site` label; undefined if it is missing or empty. */
 export function siteOf(node: Node | undefined): string | undefined {
   return node?.labels?.['site'] || undefined;
 }
 
-/** The site of each node that has one. Empty if all nodes have the same, so that callers then choose as without sites. */
+/** Returns the site of each node that has one. Empty if all nodes have the same, so that callers then choose as without sites. */
 export function sitesOf({ invalid, nodes }: ClusterTables): Map<string, string> {
   const sites = new Map<string, string>();
   for (const [id, { record }] of nodes) {
@@ -21,7 +21,7 @@ export function sitesOf({ invalid, nodes }: ClusterTables): Map<string, string> 
   return isOneSite && ![...invalid.values()].some(({ kind }) => kind === 'node') ? new Map<string, string>() : sites;
 }
 
-/** What the sidecars of a service and of its callers need to prefer their own site. */
+/** Returns the fields of a call target with which the sidecars of a service and of its callers prefer their own site. */
 export function sitePartOf(
   tables: ClusterTables,
   invalid: InvalidIndex,

@@ -10,12 +10,12 @@ export interface ConnectionHistory {
 
 export type Candidate = Pick<ServiceInstance, 'instance_id' | 'state' | 'desired'>;
 
-/** Whether a new connection may go there: not during a drain, which would end it soon. */
+/** Checks whether an instance may get a new connection: not during a drain, which would close it soon. */
 export function isReady({ desired = 'running', state }: Candidate): boolean {
   return state === 'ready' && desired === 'running';
 }
 
-/** The best instance without those already `tried` for this connection: the one that worked last. Failed ones are the last resort. */
+/** Chooses an instance that is not yet `tried` for this connection: first the one that worked last, and failed ones last. */
 export function chooseInstance<C extends Candidate>(
   candidates: readonly C[],
   { failed, worked }: ConnectionHistory,

@@ -11,7 +11,10 @@ export interface TunnelTarget {
 
 const wildcards: readonly string[] = ['0.0.0.0', '::'];
 
-/** `port`: undefined for that of the service. `listeners`: of the app's process. Undefined if the instance does not have the port. */
+/**
+ * Returns the address that a tunnel connects to; undefined if the instance does not have the port. `port`: undefined for the main port.
+ * `listeners`: of the app's process.
+ */
 export function tunnelTarget(work: ReachedApp, port: number | undefined, listeners: () => readonly Listener[]): TunnelTarget | undefined {
   const app = appEndpoint(work);
   if (!app) return undefined;

@@ -13,7 +13,7 @@ export interface Peers {
   unreadable: string[];
 }
 
-/** Ignores records of other kinds. The valid ones are in the order of their addresses. */
+/** Picks the WireGuard peers from a list of records. The valid ones are sorted by address. */
 export function peersIn(all: readonly (ParsedEntry | undefined)[]): Peers {
   return {
     valid: all.flatMap((one) => (one?.ok && one.kind === 'peer' ? [one.entry] : [])).sort((a, b) => byAddress(a.record, b.record)),
@@ -24,15 +24,15 @@ export function peersIn(all: readonly (ParsedEntry | undefined)[]): Peers {
 export const byAddress = (a: Pick<Peer, 'address'>, b: Pick<Peer, 'address'>): number =>
   numberOfAddress(a.address) - numberOfAddress(b.address);
 
-/** That of the first machine. */
+/** Returns the first usable address of a range, which the first machine gets. */
 export function firstAddressOf(range: string): string {
   return addressOfNumber((parseServiceRange(range)?.first ?? 0) + 1);
 }
 
 /**
- * The record of a peer, and the revision that it replaces. A name keeps its address. A new node gets the lowest free one, and a device
- * the highest: a node with an outdated list must not mistake it for a deleted node.
- * Throws `invalid_argument` if another peer has the key, or the range is full.
+ * Assigns an address to a peer, and returns its record and the revision that it replaces. A name keeps its address. A new node gets the
+ * lowest free one, and a device the highest: a node with an outdated list must not mistake it for a deleted node. Throws `invalid_argument`
+ * if another peer has the key, or the range is full.
  */
 export function assignAddress(range: string, { unreadable, valid }: Peers, peer: Omit<Peer, 'address'>): { record: Peer; expect: number } {
   const own = valid.find(({ record }) => record.type === peer.type && record.name === peer.name);
@@ -53,7 +53,7 @@ export function assignAddress(range: string, { unreadable, valid }: Peers, peer:
   });
 }
 
-/** The hosts of URLs, without brackets. */
+/** Returns the hosts of URLs, without brackets. */
 export function hostsOf(urls: readonly string[]): string[] {
   return urls.flatMap((url) => URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? []);
 }

@@ -37,26 +37,26 @@ const connectedForMs = 240_000;
 export const isConnected = (peer: ObservedPeer | undefined, nowMs: number): boolean =>
   peer !== undefined && peer.handshakeMs > 0 && nowMs - peer.handshakeMs < connectedForMs;
 
-/** The state of a node that has only joined. */
+/** Returns the WireGuard state of a node that has just joined. */
 export function firstState(range: string, address: string, peers: Peer[], relays: string[]): WireguardState {
   return { range, address, peers, relays, seen: {}, open: { tcp: [], udp: [] } };
 }
 
-/** The other peers. A record that was written by hand may be outside the range, or repeat a key: the lower address keeps that. */
+/** Returns the other peers. Skips handwritten records that are outside the range or repeat a key: the lower address keeps that key. */
 export function othersOf({ address, peers, range }: WireguardState): Peer[] {
   const keys = new Set(peers.flatMap((peer) => (peer.address === address ? [peer.public_key] : [])));
   return peers.filter((peer) => isInRange(range, peer.address) && !keys.has(peer.public_key) && keys.add(peer.public_key));
 }
 
-/** Whether this node passes on packets of others. */
+/** Checks whether this node passes on packets of others. */
 export function isForwarding({ address, peers, relays }: WireguardState): boolean {
   return relays.includes(address) || peers.some(({ via }) => via === address);
 }
 
-/** The members of the store, except this node. */
+/** Returns the members of the store, except this node. */
 export const otherMembers = (state: WireguardState): Peer[] => othersOf(state).filter(({ address }) => state.relays.includes(address));
 
-/** What to tell people if none of these members answers. WireGuard is silent to a key that it does not know. */
+/** Returns the message and advice for users if none of these members responds. WireGuard is silent to a key that it does not know. */
 export function cutOffFrom(members: readonly Peer[]): { message: string; advice: string } {
   const places = members.map(({ address, endpoint }) => endpointAt(endpoint ?? address)).join(', ');
   return {
@@ -65,7 +65,7 @@ export function cutOffFrom(members: readonly Peer[]): { message: string; advice:
   };
 }
 
-/** The first connected member. A member uses only those before it, so that no packet circles. */
+/** Returns the first connected member of the store, as the relay. A member uses only those before it, so that no packet loops. */
 function relayOf(state: WireguardState, observed: ObservedPeers, nowMs: number): Peer | undefined {
   const members = state.peers.filter(({ address, type }) => type === 'node' && state.relays.includes(address));
   const own = members.findIndex(({ address }) => address === state.address);
@@ -73,8 +73,8 @@ function relayOf(state: WireguardState, observed: ObservedPeers, nowMs: number):
 }
 
 /**
- * The addresses of each peer, by its key. Both ends of a path see its handshake, so they agree whether it is direct. The relay has the
- * whole range, and so gets the packets for all others.
+ * Returns the addresses of each peer, by its key. Both ends of a path see its handshake, so they agree whether it is direct. The relay has
+ * the whole range, and so gets the packets for all others.
  */
 export function allowedAddresses(state: WireguardState, observed: ObservedPeers, nowMs: number): Map<string, string[]> {
   const relay = relayOf(state, observed, nowMs);
@@ -95,8 +95,8 @@ export function allowedAddresses(state: WireguardState, observed: ObservedPeers,
 }
 
 /**
- * The arguments of `wg set`, a list for each peer that must change. Every node dials every other one: if either direction works, WireGuard
- * learns the other. `redial`: peers without a connection change between the endpoint of their record and the last seen one.
+ * Returns the arguments of `wg set`, a list for each peer that must change. Every node dials every other one: if either direction works,
+ * WireGuard learns the other. `redial`: peers without a connection change between the endpoint of their record and the last seen one.
  */
 export function planPeers(state: WireguardState, observed: ObservedPeers, nowMs: number, redial: boolean): string[][] {
   const allowed = allowedAddresses(state, observed, nowMs);
@@ -118,7 +118,7 @@ export function planPeers(state: WireguardState, observed: ObservedPeers, nowMs:
   return [...removals, ...changes];
 }
 
-/** The new value of `seen`. */
+/** Returns the new value of `seen`: the last endpoint at which each node was connected. */
 export function seenEndpoints(state: WireguardState, observed: ObservedPeers, nowMs: number): WireguardState['seen'] {
   const entries = state.peers.flatMap(({ public_key: key, type }) => {
     const found = observed.get(key);
@@ -129,8 +129,8 @@ export function seenEndpoints(state: WireguardState, observed: ObservedPeers, no
 }
 
 /**
- * The state with the store's peers. A list without this node is of an emptied or a foreign store, and would cut the way to the right one.
- * A member of the store stays without its record too: no later change could reach this node.
+ * Updates the state with the store's peers. A list without this node is of an emptied or a foreign store, and would cut the way to the
+ * right one. A member of the store stays without its record too: no later change could reach this node.
  */
 export function withPeers(state: WireguardState, peers: Peer[], unreadable: readonly string[], ownKey: string): WireguardState {
   const unlisted = state.relays.filter((relay) => !peers.some(({ address }) => address === relay));

@@ -318,7 +318,7 @@ export class ModelCluster {
   }
 }
 
-/** A managed service of a container. */
+/** Returns a managed service that runs a container. */
 export function serviceOf(name: string, more: Partial<Service> = {}): Service {
   return { name, ports: { http: 8080 }, protocol: 'http', run: { image: 'app:1' }, ...more };
 }

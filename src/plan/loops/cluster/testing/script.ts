@@ -13,7 +13,7 @@ import { clusterId, ModelCluster, serviceOf } from './model-cluster.ts';
 const separator = '----';
 const mostRounds = 200;
 
-/** The script, with the planner's current output below each block. */
+/** Runs a script, and returns it with the planner's current output below each block. */
 export function runScript(text: string): string {
   const run = new ScriptRun();
   const blocks = text.trim().split(/\n\n+/);
@@ -26,7 +26,7 @@ interface Command {
   fields: Record<string, unknown>;
 }
 
-/** `service web {replicas: 3}`: a name, words, and fields as YAML. */
+/** Parses a line such as `service web {replicas: 3}`: a name, words, and fields as YAML. */
 function commandOf(line: string): Command {
   const [, words = '', fields = '{}'] = /^([^{]*)(\{.*\})?$/.exec(line) ?? [];
   const [name = '', ...args] = words.trim().split(/\s+/);
@@ -45,7 +45,7 @@ class ScriptRun {
     this.#cluster.endsWith = () => this.#exitCode;
   }
 
-  /** One block: its comments and commands, and their result. */
+  /** Runs one block, and returns its comments and commands with their result. */
   block(text: string): string {
     const lines = text.split('\n');
     const end = lines.indexOf(separator);
@@ -177,7 +177,7 @@ function subjectOf(key: string): string {
   return Object.values(ids).join('/') || kind;
 }
 
-/** The assignment of an instance is always written and deleted together with it. */
+/** Checks whether a write needs no line in the output: an instance and its assignment are always written and deleted together. */
 function isImplied({ key, record }: RecordWrite): boolean {
   const kind = parseKey(clusterId, key)?.kind;
   return kind === 'assignment' || (kind === 'instance' && record !== undefined);

@@ -53,7 +53,7 @@ export function network(service = 'web'): UnitNetwork {
   return { name: `net-${service}`, service, subnet: '10.210.0.0/26', gateway: '10.210.0.1', bridge: `br-${service}` };
 }
 
-/** The second network of a service, for containers with IPv6. */
+/** Returns the second network of a service, for containers with IPv6. */
 export function ipv6Network(service = 'web'): UnitNetwork {
   const ipv6 = { subnet: 'fd00:0:0:1::/64', gateway: 'fd00:0:0:1::1' };
   return { name: `net-${service}-ipv6`, service, subnet: '10.210.1.0/26', gateway: '10.210.1.1', ipv6, bridge: `br6-${service}` };
@@ -73,7 +73,7 @@ export function sidecarFile(config = sidecarConfig()): SidecarFile {
 /** The rules of a node without apps. */
 export const noRules: FirewallRules = { agentUid: 0, bridges: [], ports: [], callers: [], extraPorts: [] };
 
-/** An empty node with a trusted store and no assignments. */
+/** Returns an empty node with a trusted store and no assignments. */
 export function nodeState(change: Partial<NodeSnapshot> = {}): NodeSnapshot {
   return {
     nowMs: shortestDay,
@@ -151,7 +151,7 @@ function withEntry<V>(map: ReadonlyMap<string, V>, key: string, value: V | undef
   return next;
 }
 
-/** The snapshot after a successful action. */
+/** Returns the snapshot after a successful action. */
 export function applied(snapshot: NodeSnapshot, action: NodeAction): NodeSnapshot {
   if ('driver' in action || action.kind === 'ensure_network' || action.kind === 'remove_network') return afterUnitAction(snapshot, action);
   if (action.key === 'caddy') return { ...snapshot, caddy: { ...snapshot.caddy, ...caddyAfter(action) } };
@@ -250,7 +250,7 @@ function caddyAfter(action: NodeAction): Partial<NodeSnapshot['caddy']> {
   }
 }
 
-/** The next snapshot after some time: the memory is kept, and instances of which nothing is left are removed. */
+/** Returns the next snapshot after some time: the memory is kept, and instances of which nothing is left are removed. */
 export function later(snapshot: NodeSnapshot, byMs: number): NodeSnapshot {
   const moved = { ...snapshot, nowMs: snapshot.nowMs + byMs, monotonicMs: snapshot.monotonicMs + byMs };
   const work = localInstancesOf(moved);
@@ -265,7 +265,7 @@ export function later(snapshot: NodeSnapshot, byMs: number): NodeSnapshot {
   return { ...moved, leaving, memory: remember(moved, work, new Map(), () => 0.5) };
 }
 
-/** A node on which these assignments run, with passing probes and sidecars that serve them. */
+/** Returns a node on which these assignments run, with passing probes and sidecars that serve them. */
 export function running(...assignments: Assignment[]): NodeSnapshot {
   const units = assignments.map((one) => unit(one.instance_id, {}, one.service));
   const services = new Set(assignments.map((one) => one.service));

@@ -40,7 +40,7 @@ export const accessQueries: fc.Arbitrary<AccessQuery & { source: string }> = fc.
   target: name,
 });
 
-/** The policy with this field that decides for a pair. */
+/** Returns the policy with this field that decides for a pair. */
 export function firstPolicy(query: AccessQuery, source: string, field: 'mode' | 'access'): MTLSPolicy | undefined {
   const mine = query.policies.filter((one) => one.environment === query.environment && one[field] !== undefined);
   const pairs = [
@@ -55,14 +55,14 @@ export function firstPolicy(query: AccessQuery, source: string, field: 'mode' | 
   return group.toSorted((x, y) => instant(y) - instant(x) || (x.policy_id < y.policy_id ? -1 : 1))[0];
 }
 
-/** Whether a service may call the target. */
+/** Checks whether a service may call the target. */
 export function mayCall(query: AccessQuery, source: string): boolean {
   const isPair = (one: MTLSPolicy): boolean =>
     one.environment === query.environment && one.source_service === source && one.target_service === query.target;
   return (firstPolicy(query, source, 'access')?.access ?? (query.policies.some(isPair) ? 'allow' : query.meshAccess)) === 'allow';
 }
 
-/** Whether any caller may call the target, also one that no policy names. */
+/** Checks whether any caller may call the target, also one that no policy names. */
 export function isOpen(query: AccessQuery): boolean {
   return [...serviceNames, 'unnamed'].every((source) => mayCall(query, source));
 }

@@ -6,7 +6,7 @@ import { homedir } from 'node:os';
 import { basename, dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { readLocal } from '#cli/stacks/compose-bundle.ts';
-import { inputOf, packBundle } from '#compose/bundle.ts';
+import { composeInputOf, packBundle } from '#compose/bundle.ts';
 import { convertCompose } from '#compose/convert.ts';
 import type { Effect, Finding } from '#compose/file/findings.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
@@ -23,7 +23,7 @@ function isValid(compose: string, file: string): boolean {
 function findingsOf(file: string): Finding[] {
   const request = { names: [basename(file)], directory: dirname(file), env_files: [], profiles: [] };
   const { bundle } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
-  return convertCompose({ ...inputOf(bundle), stack, environment: 'prod' }).findings;
+  return convertCompose({ ...composeInputOf(bundle), stack, environment: 'prod' }).findings;
 }
 
 /** The same for findings that differ only in their paths, numbers and names. */

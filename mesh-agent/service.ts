@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
-import { trafficOf } from '#model/network/defaults.ts';
+import { trafficSettingsOf } from '#model/network/defaults.ts';
 import { calledName } from '#model/core/address.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
@@ -18,7 +18,7 @@ import {
   type PolicyQuery,
   resolvePolicy,
 } from '#plan/network/policies/mtls-policy.ts';
-import { accessOf, describeAccess } from '#plan/network/policies/access-policy.ts';
+import { decideAccess, describeAccess } from '#plan/network/policies/access-policy.ts';
 import { anyService, namedSources } from '#plan/network/policies/policy-order.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
 import { AccessLog, type AccessLogMode } from './telemetry/access-log.ts';
@@ -195,7 +195,7 @@ export class MeshService {
     const query = this.#policyQuery();
     const inbound = [anyService, ...namedSources(query, () => true)].map((source): PairView => {
       const { accepts, rule } = resolvePolicy({ ...query, source });
-      const access = accessOf(query, source === anyService ? undefined : source);
+      const access = decideAccess(query, source === anyService ? undefined : source);
       return {
         source,
         target: query.target,
@@ -354,7 +354,7 @@ export class MeshService {
   /** Refuses all callers until policies and revocations are known, as they could forbid the call. */
   #check(caller: Caller): PolicyResult {
     const query = this.#policyQuery();
-    const access = accessOf(query, caller.transport === 'mtls' ? caller.source : undefined);
+    const access = decideAccess(query, caller.transport === 'mtls' ? caller.source : undefined);
     if (!this.#ports.discovery.isKnown) return { admitted: false, rule: { from: 'service_unknown' }, access };
     return { ...admits(query, caller), access };
   }
@@ -460,7 +460,7 @@ export class MeshService {
       instance,
       identity: this.#identity,
       sendsPeer: () =>
-        protocol === 'http' || (protocol === 'grpc' && (instance.sendsPeer ?? trafficOf(discovery.target(called) ?? {}).peer_id)),
+        protocol === 'http' || (protocol === 'grpc' && (instance.sendsPeer ?? trafficSettingsOf(discovery.target(called) ?? {}).peer_id)),
       check: (caller) => this.#check(caller),
       revoked: () => discovery.revoked(),
       hasStore: () => discovery.isLive,

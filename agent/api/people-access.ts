@@ -8,7 +8,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { peopleCaller } from '#model/network/rules.ts';
-import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { Change } from '#store/follow.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 
@@ -51,7 +51,7 @@ export class PeopleAccess {
     if (!this.#meta) return undefined;
     const { environment } = this.#meta;
     const query = { environment, policies: [...this.#policies.values()], meshAccess: meshAccessOf(this.#meta), target: service };
-    const { allowed, rule } = accessOf(query, peopleCaller);
+    const { allowed, rule } = decideAccess(query, peopleCaller);
     if (allowed) return undefined;
     const explain = `photoncloud-ctl policy explain ${peopleCaller} ${service}`;
     return `${peopleCaller} may not call ${service}: ${describeAccess(rule)}. To see why: ${explain}`;

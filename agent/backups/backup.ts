@@ -11,7 +11,7 @@ import type { OrderVolume } from '#model/volumes/orders.ts';
 import { dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
 import { kindOfImage } from '#plan/volumes/databases.ts';
 import { sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
-import { besideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
+import { specBesideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { hasTool } from '#platform/system/exec.ts';
 import { asFileError } from '#platform/system/files.ts';
@@ -97,11 +97,11 @@ async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unne
   const { app } = session;
   const { described: whole, spec } = await session.container();
   const described = { ...whole, volumes: whole.volumes.filter(({ source }) => source !== unneeded) };
-  if (run.order.step === 'final') return besideApp(spec, work, app, described, undefined);
+  if (run.order.step === 'final') return specBesideApp(spec, work, app, described, undefined);
   for (const untilMs = clock.monotonic() + startMs; !unitOf(app); await clock.sleep(500, run.signal))
     if (clock.monotonic() > untilMs)
       throw new PhotonError('process_failed', `its dump or hook needs the app, and ${app.service}/${app.slot} does not run`);
-  return besideApp(spec, work, app, described, unitOf(app));
+  return specBesideApp(spec, work, app, described, unitOf(app));
 }
 
 async function saveContent(at: Attempt): Promise<number> {

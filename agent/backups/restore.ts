@@ -14,7 +14,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { databaseKinds, dumpMount, loadOf, partialCode } from '#plan/backups/dumps.ts';
 import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
-import { forLoad, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
+import { specForLoad, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
 import { isInside } from '#plan/volumes/holds.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { ResticUnfinished, type Snapshot } from '#platform/system/restic.ts';
@@ -267,7 +267,7 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
     const work = loadOf(app, kind, isOwnDump);
     if (!work) throw new PhotonError('unsupported', `${app.service} has no command that loads its dump`, { next: 'Set backup.load' });
     const { described, spec: ofApp } = await session.container();
-    const spec = forLoad(ofApp, work, described, new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name])));
+    const spec = specForLoad(ofApp, work, described, new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name])));
     const signal = AbortSignal.any([run.signal, full]);
     if ('command' in work) return withFile((file) => session.runOnce(what, spec, { signal, input: createReadStream(file) }));
     return session.runOnce(what, withDump(spec, spool, true), { signal, ...(!isOwnDump && { tolerated: partialCode }) });

@@ -7,7 +7,7 @@ import type { Output } from '#e2e/harness/cluster.ts';
 import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { appOf, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
+import { orderAppOf, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
 import type { DatabaseKind } from '#plan/volumes/databases.ts';
 
 let engine: DockerEngineHandle;
@@ -100,7 +100,7 @@ type Server = Awaited<ReturnType<typeof startServer>>;
 
 /** Dumps a server, loads the dump into a new volume, and starts another server on that. */
 async function copy(kind: Kind, from: Server): Promise<Output & { server: Server }> {
-  const app = appOf({ service: 'db', run: { image: kind.image } });
+  const app = orderAppOf({ service: 'db', run: { image: kind.image } });
   const name = `server-${++count}`;
   const run = (work: Work | undefined, ...options: string[]): Promise<Output> => {
     assert.ok(work && 'script' in work);

@@ -15,7 +15,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, SavedSnapshot } from '#model/core/generated.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
-import { scopeOf } from '#model/secrets/secrets.ts';
+import { secretScopeOf } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import { accessBeyond, hostAccessOf } from '#plan/grants/host-access.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';
@@ -201,7 +201,7 @@ export class Session {
       .filter((text) => text.length >= shortestSecret)
       .sort((a, b) => b.length - a.length);
     const state = { revision: '', versions: [] };
-    const about = { service: this.app.service, instance: this.#run.order.order_id, scope: scopeOf(this.app.stack) };
+    const about = { service: this.app.service, instance: this.#run.order.order_id, scope: secretScopeOf(this.app.stack) };
     await memory.makeDirectory(memory.root, 0o700);
     const write = { ...about, uses, files: secretFilesOf(run), isNew: true, isContainer: true, during: state, after: state };
     await new InstanceFiles(memory, { get }).write(write);

@@ -18,8 +18,8 @@ import { hasJoined, nodeCertificates } from '#agent/certificates/node-certificat
 import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
 import { readAgent, refuseForeign } from '#agent/store/persisted-state.ts';
 import type { MachineFacts } from '#agent/core/interfaces.ts';
-import { hostsOf } from '#plan/network/wireguard/addresses.ts';
-import { firstState } from '#plan/network/wireguard/interface.ts';
+import { hostsOfUrls } from '#plan/network/wireguard/addresses.ts';
+import { firstWireguardState } from '#plan/network/wireguard/interface.ts';
 import {
   createWireguardKey,
   publicKeyOf,
@@ -108,7 +108,11 @@ async function saveMesh(files: Files, dataDir: string, { cluster, wireguard }: J
   const paths = pathsOf(dataDir);
   if (!wireguard) return files.remove(paths.wireguard);
   await writeOwnKey(files, paths, meshKey);
-  await writeWireguardState(files, paths, firstState(wireguard.range, wireguard.address, wireguard.peers, hostsOf(cluster.endpoints)));
+  await writeWireguardState(
+    files,
+    paths,
+    firstWireguardState(wireguard.range, wireguard.address, wireguard.peers, hostsOfUrls(cluster.endpoints)),
+  );
 }
 
 function nameOf({ cluster, node }: AgentConfig): string {

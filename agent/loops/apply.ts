@@ -2,7 +2,7 @@
 // Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
 import type { Handlers } from '#loop/executor.ts';
 import type { AskLogin, ClusterLogin, MayUseImage, CaddyAdmin, Engine, ImageStore, Signer } from '#platform/ports.ts';
-import { drainOf } from '#model/network/defaults.ts';
+import { drainSecondsOf } from '#model/network/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { LoginUser } from '#api/protocol.ts';
 import type { DriverName, VolumeOrder } from '#model/core/generated.ts';
@@ -294,6 +294,6 @@ function caddyOf(interfaces: LoopInterfaces): CaddyAdmin {
 
 /** In a shutdown its log stays, and open requests get the time of a drain. */
 async function endProcess(interfaces: LoopInterfaces, name: string, signal: string, isForShutdown = false): Promise<void> {
-  await interfaces.processes.stop(name, signal, isForShutdown ? drainOf({}) : processStopS);
+  await interfaces.processes.stop(name, signal, isForShutdown ? drainSecondsOf({}) : processStopS);
   if (!isForShutdown) await interfaces.processes.remove(name);
 }

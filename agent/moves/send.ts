@@ -6,7 +6,7 @@ import { uptime } from 'node:os';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import { plainText } from '#api/agent-protocol.ts';
-import { blockBytes, firstState, isCopiedEnough, passMark, type PassState, stateForPass, writeFlags } from '#plan/moves/passes.ts';
+import { blockBytes, firstPassState, isCopiedEnough, passMark, type PassState, stateForPass, writeFlags } from '#plan/moves/passes.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import { type Copies, identityOf, type OpenCopy, unusable } from '#agent/volumes/orders/copies.ts';
@@ -39,7 +39,7 @@ export function sendHandler(options: SenderOptions): OrderHandler {
       if (step === 'copy') return new Transfer(options, run).copy();
       if (step === 'final') return new Transfer(options, run).finish();
       const total = await measure(options.copies, volumes, run.signal);
-      await files.write(`${directory}/${order}`, JSON.stringify(firstState(options.clock.now(), total)), 0o600);
+      await files.write(`${directory}/${order}`, JSON.stringify(firstPassState(options.clock.now(), total)), 0o600);
       return { total_bytes: total };
     },
     sweep: async (orderIds) => {

@@ -6,7 +6,7 @@ import { basename } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, VolumeOrder } from '#model/core/generated.ts';
 import { type Prune, unfinishedTag } from '#model/backups/backups.ts';
-import { accessOf } from '#plan/backups/node-access.ts';
+import { repositoryAccessOf } from '#plan/backups/node-access.ts';
 import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
 import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';
 import type { Rclones } from './rclone.ts';
@@ -39,7 +39,7 @@ export class Repository {
 
   /** Responds to a node with an order of this task. Throws `api_denied`. */
   async answer(task: VolumeOrder['task'], request: RestRequest): Promise<RestResponse> {
-    const access = accessOf(task, request.method, request.path);
+    const access = repositoryAccessOf(task, request.method, request.path);
     if (access === 'refuse') throw denied('a node may only read its repository, and add to it during a backup');
     if (access === 'ignore') return done;
     return access === 'read' ? this.#appendOnly(request) : this.#add(request);

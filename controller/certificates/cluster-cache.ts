@@ -9,7 +9,7 @@ import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ClusterMeta, Controller, MasterKeys, Node, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import { sourcesOf } from '#plan/install/ufw.ts';
+import { sourceAddressesOf } from '#plan/install/ufw.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { openMirror } from '#store/mirror.ts';
 
@@ -56,7 +56,7 @@ export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
   const revoked = new Map<string, RevokedCertificate>();
   const controllers = new Map<string, Controller>();
   const nodes = new Map<string, Entry<Node>>();
-  const sourcesAt = (key: string): string[] => [nodes.get(key)?.record ?? []].flat().flatMap(sourcesOf);
+  const sourcesAt = (key: string): string[] => [nodes.get(key)?.record ?? []].flat().flatMap(sourceAddressesOf);
   let onAddresses: (() => void) | undefined;
   let meta: ClusterMeta | undefined;
   let masterKeys: Entry<MasterKeys> | undefined;

@@ -47,7 +47,7 @@ import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import { wireguardRangeOf } from '#model/network/wireguard.ts';
 import { type Place, placeInMesh } from './join-wireguard.ts';
 import { withSource } from './node-addresses.ts';
-import { atAddress } from '#plan/install/recovery/restore.ts';
+import { nodeAtAddress } from '#plan/install/recovery/restore.ts';
 
 const maxAttempts = 16;
 
@@ -322,7 +322,7 @@ function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node, pla
   if (kv && (!declared || (!isPending && !place))) return ofPeer;
   const record: Node = { ...(declared ?? node), ...(isPending && { state: 'provisioning' }) };
   const { joined_from: _caller, ...verified } = record;
-  const value = encodeRecord(place ? atAddress(verified, place.answer.address) : (withSource(record, remote) ?? record));
+  const value = encodeRecord(place ? nodeAtAddress(verified, place.answer.address) : (withSource(record, remote) ?? record));
   return [...ofPeer, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
 }
 

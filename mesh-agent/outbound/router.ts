@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { Clock, Log, Random } from '#platform/ports.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
-import { type ResolvedTraffic, trafficOf } from '#model/network/defaults.ts';
+import { type ResolvedTraffic, trafficSettingsOf } from '#model/network/defaults.ts';
 import type { Field } from '#http2/field.ts';
 import type { Environment } from '#model/core/generated.ts';
 import type { PairView, CallPathView } from '#model/network/sidecar-view.ts';
@@ -341,7 +341,7 @@ export class Calls {
   }
 
   #callTo(target: string, found: Target): PendingCall {
-    const traffic = trafficOf(found);
+    const traffic = trafficSettingsOf(found);
     const startedAt = this.#options.clock.monotonic();
     return { target, traffic, startedAt, deadline: startedAt + traffic.timeout_ms, tried: new Set(), rounds: 0 };
   }

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { inputOf } from './bundle.ts';
+import { composeInputOf } from './bundle.ts';
 import { type Conversion, convertCompose } from './convert.ts';
 
 function convert(texts: Record<string, string>): Conversion {
   const files = Object.fromEntries(Object.entries(texts).map(([name, text]) => [`/app/${name}`, { kind: 'file' as const, text }]));
   const bundle = { names: Object.keys(texts), directory: '/app', env_files: [], profiles: [], variables: { TOWN: 'Bonn' }, files };
-  return convertCompose({ ...inputOf(bundle), stack: 'shop' });
+  return convertCompose({ ...composeInputOf(bundle), stack: 'shop' });
 }
 
 test('the keys of build become arguments of docker build, merged by name from all files', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkBundle, type ComposeBundle, inputOf, packBundle } from './bundle.ts';
+import { checkBundle, type ComposeBundle, composeInputOf, packBundle } from './bundle.ts';
 import { convertCompose } from './convert.ts';
 
 const disk: Readonly<Record<string, string>> = {
@@ -48,7 +48,7 @@ test('a bundle has the files and variables that the conversion uses, and nothing
 test('a bundle that went through JSON is converted without a disk', () => {
   const bundle = JSON.parse(JSON.stringify(pack().bundle)) as ComposeBundle;
   checkBundle(bundle);
-  const { findings, services } = convertCompose({ ...inputOf(bundle), stack: 'shop' });
+  const { findings, services } = convertCompose({ ...composeInputOf(bundle), stack: 'shop' });
   assert.deepEqual(findings, []);
   assert.deepEqual(services.find(({ name }) => name === 'shop-web')?.run, {
     image: 'web:2',
@@ -72,5 +72,5 @@ test('a value that is no bundle is refused with the invalid field', () => {
   }))
     assert.throws(() => checkBundle({ ...bundle, [field]: value }), { message: `$.${field} of the bundle is invalid` });
   const { home: _home, ...homeless } = bundle;
-  assert.throws(() => convertCompose(inputOf(homeless)), /the bundle has no home/);
+  assert.throws(() => convertCompose(composeInputOf(homeless)), /the bundle has no home/);
 });

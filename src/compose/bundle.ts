@@ -81,7 +81,7 @@ export function packBundle(
   };
   const resolve = (directory: string, path: string): string => resolvePath(directory, path, () => (bundle.home = machine.home));
   const conversion = convertCompose({
-    ...inputOf(bundle),
+    ...composeInputOf(bundle),
     variables: { get },
     files: { read, resolve },
     ...(stack !== undefined && { stack }),
@@ -96,12 +96,12 @@ export function imagesOf({ services }: Conversion): string[] {
 }
 
 /** Checks whether the conversion refused a key, in which case it has no records. */
-export function isRefused({ findings }: Conversion): boolean {
+export function hasRefusedKey({ findings }: Conversion): boolean {
   return findings.some(({ effect }) => effect === 'refused');
 }
 
 /** Turns a bundle into the input of `convertCompose`, without the volumes of images. */
-export function inputOf({ directory, env_files: envFiles, files, home, names, profiles, variables }: ComposeBundle): ComposeInput {
+export function composeInputOf({ directory, env_files: envFiles, files, home, names, profiles, variables }: ComposeBundle): ComposeInput {
   const homeOf = (): string => {
     if (home !== undefined) return home;
     throw new PhotonError('invalid_argument', 'a path starts with ~, but the bundle has no home');
@@ -121,7 +121,7 @@ export function convertPacked(
   bundle: ComposeBundle,
   more: Omit<ComposeInput, 'names' | 'from' | 'envFiles' | 'profiles' | 'variables' | 'files'>,
 ): Conversion {
-  return convertCompose({ ...inputOf(bundle), ...more });
+  return convertCompose({ ...composeInputOf(bundle), ...more });
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';

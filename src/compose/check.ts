@@ -2,7 +2,7 @@
 import type { ErrorObject } from 'ajv';
 import type { Service } from '#model/core/generated.ts';
 import { describeProblem } from '#model/core/problem.ts';
-import { problemOf, unknownFieldProblem, unknownOf } from '#model/validation/schema-problems.ts';
+import { schemaProblemOf, unknownFieldProblem, unknownFieldOf } from '#model/validation/schema-problems.ts';
 import { checkSchema } from '#model/validation/schema.ts';
 import { fieldsOf, itemsOf, type Part, plainOf } from './file/part.ts';
 import type { Report } from './file/findings.ts';
@@ -18,11 +18,13 @@ export function checkModel(model: Part, report: Report): boolean {
     if (error.keyword === 'uniqueItems' && /^\/services\/[^/]+\/ports$/.test(error.instancePath)) continue;
     const key = namesIn(error).slice(0, 3).join('/');
     const before = worst.get(key);
-    if (!before || depthOf(error) > depthOf(before)) worst.set(key, error);
+    if (!before || rankOfError(error) > rankOfError(before)) worst.set(key, error);
   }
   for (const error of worst.values()) {
     const isUnknown = error.keyword === 'additionalProperties';
-    const problem = isUnknown ? unknownFieldProblem(unknownOf(error, value, {}), 'the Compose Specification') : problemOf(error, value);
+    const problem = isUnknown
+      ? unknownFieldProblem(unknownFieldOf(error, value, {}), 'the Compose Specification')
+      : schemaProblemOf(error, value);
     if (!problem) continue;
     report(
       'refused',
@@ -50,7 +52,7 @@ export function checkFields(part: Part): { piece: Partial<Service>; problems: Fi
   const piece = plainOf(part) as Partial<Service>;
   const record = { ...piece, name: 'any', protocol: 'tcp', ports: {} };
   const problems = checkSchema('service', record).faults.flatMap((error) => {
-    const problem = problemOf(error, record);
+    const problem = schemaProblemOf(error, record);
     const why = problem && describeProblem({ ...problem, path: 'it' });
     return problem && why ? [{ at: partAt(part, namesIn(error)), path: problem.path.slice(1), why }] : [];
   });
@@ -64,7 +66,7 @@ function namesIn({ instancePath, params }: ErrorObject): string[] {
 }
 
 /** Ranks an error by its depth. An error about a form that the value does not have, such as text instead of a list, ranks lower. */
-function depthOf({ instancePath, keyword }: ErrorObject): number {
+function rankOfError({ instancePath, keyword }: ErrorObject): number {
   return instancePath.split('/').length * 2 + (['type', 'oneOf', 'anyOf'].includes(keyword) ? 0 : 1);
 }
 

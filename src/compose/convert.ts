@@ -6,7 +6,7 @@ import { describeProblem } from '#model/core/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/existing.ts';
 import type { Place, RelativePath } from '#plan/stacks/places.ts';
-import { allowing, isCalled } from '#plan/stacks/policies.ts';
+import { policiesAllowing, isCalled } from '#plan/stacks/policies.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { buildsOf, type ImageBuild } from './build.ts';
 import { checkFields, checkModel } from './check.ts';
@@ -20,7 +20,7 @@ import { type ImageVolumes, withImpliedVolumes } from './implied-volumes.ts';
 import { withJoined } from './joins.ts';
 import { boundDirectoryOf, withConstraints } from './mounts.ts';
 import { withRestartPolicy } from './lifecycle.ts';
-import { namesOf, networksOf, recordInStack, type ServiceName } from './names.ts';
+import { serviceNamesOf, composeNetworksOf, recordInStack, type ServiceName } from './names.ts';
 import { networkFieldsOf } from './networks.ts';
 import { withPorts, withUdpPorts } from './ports.ts';
 import type { GivenSecret, Piece, Project, Scope } from './scope.ts';
@@ -152,7 +152,7 @@ function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeo
     secrets: new Map(),
     isDeployment: input.isDeployment === true,
     places: input.places,
-    names: namesOf(services, { all: declared, stack }, report),
+    names: serviceNamesOf(services, { all: declared, stack }, report),
     inactive: others.map((service) => recordInStack(stack ?? '', service, declared)),
     jobs: new Set(jobs.map(([job]) => job)),
   };
@@ -282,10 +282,10 @@ function keyText(key: string | undefined, path: string, isWhole: boolean): strin
 
 /** Returns the policies that let services of a common network call each other. */
 function policiesOf(drafts: readonly Draft[], services: readonly Service[], environment: MTLSPolicy['environment']): MTLSPolicy[] {
-  const networks = drafts.map(({ scope }) => networksOf(scope.keys));
+  const networks = drafts.map(({ scope }) => composeNetworksOf(scope.keys));
   return services.flatMap((source, at) =>
     services.flatMap((target, to) =>
-      at !== to && networks[at]?.some((name) => networks[to]?.includes(name)) ? allowing(source, target, environment) : [],
+      at !== to && networks[at]?.some((name) => networks[to]?.includes(name)) ? policiesAllowing(source, target, environment) : [],
     ),
   );
 }

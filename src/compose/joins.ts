@@ -23,7 +23,7 @@ function targetOf(keys: Fields, key: Key, project: Project): string | undefined 
 }
 
 /** Returns the keys of a service, and of those that it joins through this key, directly or through others. */
-function wayOf({ keys, project }: Scope, key: Key): Fields[] {
+function joinChainOf({ keys, project }: Scope, key: Key): Fields[] {
   const way = new Set([keys]);
   for (const one of way) {
     const target = servicesOf(project).get(targetOf(one, key, project) ?? '');
@@ -49,7 +49,7 @@ function joining(part: Part, key: Key, scope: Scope): Piece {
   const cycle = cycleOf(service, targetsOf);
   if (cycle) return refuse(`${cycle.join(' joins ')}, so none of them can start; remove one of these keys`);
   // The namespace of the target is that of the machine, which needs a grant of its own.
-  if (wayOf(scope, key).some((one) => textOf(one.get(key)) === 'host'))
+  if (joinChainOf(scope, key).some((one) => textOf(one.get(key)) === 'host'))
     return { run: key === 'pid' ? { pid: 'host' } : { network: 'host' } };
   if (new Set(targetsOf(service)).size > 1) return refuse('network_mode and pid name different services; name the same in both');
   const join = { service: record, ...(key === 'pid' ? { pid: true } : { network: true }) };
@@ -67,7 +67,7 @@ export const networkMode: Rule = (part, scope) => {
   if (textOf(part) === 'none') return { mesh_mode: 'none', run: { network: 'none' } };
   if (['bridge', 'default'].includes(textOf(part))) return {};
   const piece = joining(part, 'network_mode', scope);
-  const added = piece.run?.join ? wayOf(scope, 'network_mode').at(-1)?.get('cap_add') : undefined;
+  const added = piece.run?.join ? joinChainOf(scope, 'network_mode').at(-1)?.get('cap_add') : undefined;
   if (added && itemsOf(added).some((item) => /NET_ADMIN$/i.test(textOf(item))) && mayCallOthers(scope))
     scope.report(
       'note',

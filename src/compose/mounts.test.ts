@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Run } from '#model/core/generated.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
-import { inputOf, type ComposeBundle } from './bundle.ts';
+import { composeInputOf, type ComposeBundle } from './bundle.ts';
 import { convertCompose } from './convert.ts';
 import { describeFinding } from './file/findings.ts';
 
 /** The run spec of each service, and the findings about mounts. */
 function convert(text: string, files: ComposeBundle['files'] = {}, declared: Record<string, string[] | undefined> = {}) {
   const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: {} };
-  const input = inputOf({ ...request, files: { ...files, '/app/compose.yaml': { kind: 'file', text } } });
+  const input = composeInputOf({ ...request, files: { ...files, '/app/compose.yaml': { kind: 'file', text } } });
   const { findings, services } = convertCompose({
     ...input,
     imageVolumes: new Map(Object.entries(declared).map(([image, paths]) => [image, { paths }])),

@@ -32,7 +32,7 @@ export function isReachedAs({ aliases, record, short }: ServiceName, name: strin
 }
 
 /** Returns the record name and aliases of each service. `all` includes other profiles, so that enabling one renames nothing. */
-export function namesOf(
+export function serviceNamesOf(
   services: Fields,
   { all, stack }: { all: Fields; stack: string | undefined },
   report: Report,
@@ -83,7 +83,7 @@ function inStack(stack: string, record: string, aliases: readonly string[]): Ser
 }
 
 /** Returns the networks that the service joins. */
-export function networksOf(keys: Fields): string[] {
+export function composeNetworksOf(keys: Fields): string[] {
   const names = [...fieldsOf(keys.get('networks')).keys()];
   return names.length > 0 ? names : ['default'];
 }

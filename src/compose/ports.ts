@@ -10,7 +10,7 @@ import type { Scope } from './scope.ts';
 const mostPorts = 33;
 
 /** Lists the ports of `80` or `80-89`; empty without a number. A range that is too long is cut one port past the limit. */
-function rangeOf(text: string): number[] {
+function portsInRange(text: string): number[] {
   const [first = Number.NaN, last = first] = text.split('-').map((part) => Number.parseInt(part));
   return Array.from({ length: Math.min(mostPorts + 1, last - first + 1) || 0 }, (_, at) => first + at);
 }
@@ -22,7 +22,7 @@ export function withPorts(record: Service, scope: Scope): Service {
   const routes = (record.routes ?? []).filter(isHttpRoute);
   const declared = [
     ...tcp.map(({ target }) => target),
-    ...exposed.filter((text) => !text.endsWith('/udp')).flatMap(rangeOf),
+    ...exposed.filter((text) => !text.endsWith('/udp')).flatMap(portsInRange),
     ...routes.flatMap((route) => route.port ?? []),
   ];
   const all = [...new Set(declared.filter((one) => one > 0))].slice(0, mostPorts);
@@ -86,7 +86,7 @@ function ownNameOf({ health, name: record, run }: Service, { project, service }:
 /** Adds the UDP ports of `ports` and `expose`, as many as a record can have. Only a stack has them. */
 export function withUdpPorts(record: Service, { at, keys, report }: Scope): Service {
   const published = publishedPorts(keys).flatMap(({ protocol, target }) => (protocol === 'udp' ? [target] : []));
-  const exposed = itemsOf(keys.get('expose')).flatMap((part) => (textOf(part).endsWith('/udp') ? rangeOf(textOf(part)) : []));
+  const exposed = itemsOf(keys.get('expose')).flatMap((part) => (textOf(part).endsWith('/udp') ? portsInRange(textOf(part)) : []));
   const ports = [...new Set([...exposed, ...published])].filter((port) => port > 0);
   if (ports.length === 0 || !hasEveryPort(record)) return record;
   const kept = ports.slice(0, mostPorts - 1);

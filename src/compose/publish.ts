@@ -40,7 +40,7 @@ function mappingOf(part: Part): Mapping {
 }
 
 /** Parses `80` or `80-89`; undefined for any other text. */
-function rangeOf(text: string): Range | undefined {
+function parsePortRange(text: string): Range | undefined {
   const [, first = 0, last = first] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
   const range = { first: Number(first), last: Number(last) };
   return range.first > 0 && range.first <= range.last && range.last <= 65_535 ? range : undefined;
@@ -54,7 +54,7 @@ export function publishedPorts(keys: Fields): { target: number; protocol: string
   let room = mostPorts;
   return itemsOf(keys.get('ports')).flatMap((part) => {
     const { app, protocol, targets } = mappingOf(part);
-    const range = rangeOf(targets);
+    const range = parsePortRange(targets);
     if (!range || sizeOf(range) > room) return [];
     room -= sizeOf(range);
     return portsIn(range).map((target) => ({ target, protocol, app }));
@@ -63,7 +63,7 @@ export function publishedPorts(keys: Fields): { target: number; protocol: string
 
 /** Converts one entry of `ports` to published ports. `room`: how many more ports the service can publish. */
 function publicationsOf({ address, app, hosts, part, protocol, targets }: Mapping, room: number, { keys, report }: Scope): Publication[] {
-  const [inside, outside, ip] = [rangeOf(targets), rangeOf(hosts), normalizedIp(address)];
+  const [inside, outside, ip] = [parsePortRange(targets), parsePortRange(hosts), normalizedIp(address)];
   const what = `the published port ${hosts || targets}`;
   const none = (effect: 'ignored' | 'refused', why: string): [] => {
     report(effect, part, what, why);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ComposeBundle, inputOf } from './bundle.ts';
+import { type ComposeBundle, composeInputOf } from './bundle.ts';
 import { convertCompose } from './convert.ts';
 import { describeFinding } from './file/findings.ts';
 
@@ -15,7 +15,7 @@ const files: ComposeBundle['files'] = {
 function convert(services: string, rest = '') {
   const text = `services: { ${services} }\n${rest}`;
   const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: { PASSWORD: 'swordfish' } };
-  const input = inputOf({ ...request, files: { ...files, '/app/compose.yaml': { kind: 'file', text } } });
+  const input = composeInputOf({ ...request, files: { ...files, '/app/compose.yaml': { kind: 'file', text } } });
   const { findings, secrets, services: records } = convertCompose({ ...input, stack: 'shop', isDeployment: true });
   const values = Object.fromEntries(secrets.map(({ name, value }) => [name, value]));
   return { run: records.at(-1)?.run, values, lines: findings.map(describeFinding).join('\n') };

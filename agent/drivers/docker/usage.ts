@@ -1,6 +1,6 @@
 // Measures containers: from the kernel if they run on this machine, otherwise from the engine.
 import { readKernelFile, usageOfCgroup } from '#agent/processes/kernel-files.ts';
-import { trafficOf } from '#plan/explain/usage/files.ts';
+import { networkUsageOf } from '#plan/explain/usage/files.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
 import type { Unit } from '#platform/ports.ts';
 import type { DockerStats } from './stats.ts';
@@ -12,5 +12,5 @@ export async function usageOfContainer({ hasHostNetwork, id, pid }: Unit, stats:
   if (Object.keys(usage).length === 0) return stats.read(id);
   // Its counters are those of the whole machine.
   if (hasHostNetwork) return usage;
-  return { ...usage, ...trafficOf(await readKernelFile(`/proc/${pid}/net/dev`)) };
+  return { ...usage, ...networkUsageOf(await readKernelFile(`/proc/${pid}/net/dev`)) };
 }

@@ -1,7 +1,7 @@
 // Measures processes, each with its descendants.
 import { kernelProcesses, readKernelFile, usageOfCgroup } from '#agent/processes/kernel-files.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
-import { familyOf, usageOfFamily } from '#plan/explain/usage/files.ts';
+import { processesOfSession, usageOfFamily } from '#plan/explain/usage/files.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
 import type { Unit } from '#platform/ports.ts';
 import type { KernelProcess } from '#platform/system/procfs.ts';
@@ -18,7 +18,7 @@ async function usageOfProcess({ id, labels, pid: main }: Unit, processes: readon
   const isExisting = isExistingUnit(id);
   const leader = processes.find(({ pid, startTime }) => (isExisting ? pid === main : id === `${pid}:${startTime}`));
   if (!leader) return {};
-  const family = familyOf(processes, leader.session).map(async ({ cpuS, pid }) => {
+  const family = processesOfSession(processes, leader.session).map(async ({ cpuS, pid }) => {
     const [status, io] = await Promise.all([readKernelFile(`/proc/${pid}/status`), readKernelFile(`/proc/${pid}/io`)]);
     return { cpuS, status, io };
   });

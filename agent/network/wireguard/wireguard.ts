@@ -11,7 +11,7 @@ import { type AgentPaths, pathsOf } from '#model/nodes/node-files.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { listeningStreams } from '#plan/network/sidecars/streams.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
-import { hostsOf, type Peers, peersIn } from '#plan/network/wireguard/addresses.ts';
+import { hostsOfUrls, type Peers, peersIn } from '#plan/network/wireguard/addresses.ts';
 import { seenEndpoints, type WireguardState, withPeers } from '#plan/network/wireguard/interface.ts';
 import { openPorts } from '#plan/network/wireguard/open-ports.ts';
 import { wireguardTable } from '#plan/network/nftables/wireguard.ts';
@@ -163,7 +163,7 @@ export class Wireguard implements Part {
       streams: listeningStreams(snapshot, (route) => state.open[route.protocol].includes(route.listen)),
       apis: controllers?.apis() ?? [],
     };
-    const own = { ...state, relays: hostsOf(storeEndpoints()), open: openPorts({ ...served, address: state.address }) };
+    const own = { ...state, relays: hostsOfUrls(storeEndpoints()), open: openPorts({ ...served, address: state.address }) };
     this.#peers ??= peersIn([...this.#mirror.entries(prefixOf(clusterId, 'peer'))].map((kv) => parseEntry(clusterId, kv)));
     const peers = this.#peers.valid.map(({ record }) => record);
     return withPeers(own, peers, this.#peers.unreadable, publicKey);

@@ -10,7 +10,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { sameJson } from '#model/core/json.ts';
 import { presentedLeaf } from '#pki/verify.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
-import { type Holder, holderOf, holderOfCertificate, parseSecret } from '#plan/access/credentials.ts';
+import { type Holder, holderOfCredential, holderOfCertificate, parseSecret } from '#plan/access/credentials.ts';
 import { isCrossSite } from '#plan/access/cross-site.ts';
 import type { Person } from '#plan/access/person.ts';
 import type { HttpsListener } from '#platform/net/https-listener.ts';
@@ -142,7 +142,7 @@ export class Callers {
       const type = bearerOf(request) === undefined ? 'cookie' : 'bearer';
       const holder = async (): Promise<Holder | undefined> => {
         const entry = await this.#options.credentials.verify(secret, type === 'cookie' ? ['session'] : ['session', 'token']);
-        return entry && holderOf(entry.record);
+        return entry && holderOfCredential(entry.record);
       };
       const named = parseSecret(secret);
       return { type, id: `${named?.type}/${named?.id}`, holder };

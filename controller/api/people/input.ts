@@ -2,7 +2,7 @@
 // Guarantees: an error has the JSON path of the fault, and never a value of the input, which may be a secret.
 import type { ValidateFunction } from 'ajv';
 import { PhotonError } from '#model/core/errors.ts';
-import { problemOf, unknownFieldProblem, unknownOf } from '#model/validation/schema-problems.ts';
+import { schemaProblemOf, unknownFieldProblem, unknownFieldOf } from '#model/validation/schema-problems.ts';
 import type { OperationName } from '#ops/types.ts';
 import { byOperation } from './input-validator.ts';
 
@@ -24,7 +24,8 @@ export function checkInput(name: OperationName, input: unknown): void {
   validate.errors = null;
   const isUnknown = error?.keyword === 'additionalProperties';
   const problem =
-    error && (isUnknown ? unknownFieldProblem(unknownOf(error, input, {}), 'the input') : problemOf(error, input, { hidesValue: true }));
+    error &&
+    (isUnknown ? unknownFieldProblem(unknownFieldOf(error, input, {}), 'the input') : schemaProblemOf(error, input, { hidesValue: true }));
   throw new PhotonError('invalid_argument', problem?.message ?? 'is invalid', {
     where: problem?.path.slice(0, 500) ?? '$',
     next: `See the input of ${name}: /v1/docs`,

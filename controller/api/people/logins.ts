@@ -5,7 +5,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type BrowserSession, type LoginMethods, loginPaths } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
-import { credentialRules, type Holder, holderOf } from '#plan/access/credentials.ts';
+import { credentialRules, type Holder, holderOfCredential } from '#plan/access/credentials.ts';
 import type { Write } from '#store/commit.ts';
 import { type Credentials, deletionOf } from '#store/access/credentials.ts';
 import type { Vault } from '#store/secrets/vault.ts';
@@ -32,7 +32,7 @@ export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): voi
     const link = await credentials.verify(textIn(request, 'token'), ['link']);
     if (!link)
       throw callers.refusal(request, 'link', 'this link was used already, or has expired', 'Print a new one: photoncloud-ctl dashboard');
-    await reply.send(await startSession(options, reply, { ...holderOf(link.record), name: 'link' }, deletionOf(link)));
+    await reply.send(await startSession(options, reply, { ...holderOfCredential(link.record), name: 'link' }, deletionOf(link)));
   });
   app.post(loginPaths.logout, open, async (request, reply) => {
     const session = await credentials.verify(callers.secretOf(request) ?? '', ['session']);

@@ -10,7 +10,7 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { type Holder, holderForPasskey, holderOf } from '#plan/access/credentials.ts';
+import { type Holder, holderForPasskey, holderOfCredential } from '#plan/access/credentials.ts';
 import { originOf } from './browser.ts';
 import { hostNameOf, type LoginOptions, startSession, textIn } from './logins.ts';
 
@@ -110,7 +110,7 @@ async function logIn(options: LoginOptions, request: FastifyRequest, reply: Fast
   if (!result?.verified) throw refusal(`this passkey's answer is invalid or too old. It logs in only at ${passkey.origin}`);
   const used = { ...entry.record, passkey: { ...passkey, counter: result.authenticationInfo.newCounter, used_at: timestamp(usedMs) } };
   const spent = { key: entry.key, expect: entry.modRevision, value: encodeRecord(used) };
-  return startSession(options, reply, { ...holderOf(entry.record), name: 'passkey' }, spent);
+  return startSession(options, reply, { ...holderOfCredential(entry.record), name: 'passkey' }, spent);
 }
 
 function relyingParty(request: FastifyRequest): string {

@@ -6,7 +6,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseKey } from '#model/core/keys.ts';
 import type { OpContext, StackView } from '#ops/core/context.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { type AccessFacts, isOfViewers, redactionOf, whyForbidden, scopeOf } from '#plan/access/authorize.ts';
+import { type AccessFacts, isOfViewers, redactionOf, whyForbidden, stackScopeOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, Guard, KeyValue, Operation, Store, TransactionResult, WatchEvent, WatchHandlers } from '#platform/ports.ts';
@@ -165,7 +165,7 @@ class PersonStore implements StackView {
     const isHidden = (other: string | undefined): boolean => !roleIn(person, other);
     const own = { ...person, roles: person.roles.filter((one) => one.stack === stack) };
     return this.#root.owners.decide(person, (facts) =>
-      scopeOf(own, 'viewer', facts)
+      stackScopeOf(own, 'viewer', facts)
         .neighbours()
         .filter((one) => isHidden(one.stack)),
     );

@@ -1,7 +1,7 @@
 // The history of the store, from its own watch, with one call per revision, in order. Guarantees: `stored` is the content of the store
 // after the last reported revision, independent of what any program believes.
 import type { Clock, WatchEvent } from '#platform/ports.ts';
-import { updateOf } from '#model/apps/defaults.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Assignment, Node, Service, ServiceInstance } from '#model/core/generated.ts';
@@ -204,7 +204,7 @@ export class History {
 }
 
 function boundsOf(service: Service): Bounds {
-  const { canary, max_surge: surge, max_unavailable: unavailable, order } = updateOf(service);
+  const { canary, max_surge: surge, max_unavailable: unavailable, order } = updateSettingsOf(service);
   const replicas = service.replicas ?? 1;
   return {
     most: replicas + surge + Math.min(canary, replicas),

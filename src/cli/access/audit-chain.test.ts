@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import type { AuditHead } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
-import { chainWitnessedAct, writerOf } from '#plan/access/audit/chain.ts';
+import { chainWitnessedAct, writerIdOf } from '#plan/access/audit/chain.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
 import { auditKeyFile, openOperatorChain } from '#cli/core/audit-key.ts';
@@ -31,7 +31,7 @@ async function filled(options: Parameters<typeof testContext>[0] = {}) {
   await commitAudited(context, none, [{ action: 'token_revoked', subject: 'token/abc' }]);
   await clock.advance(60_000);
   await controller.commit(none, [joined('node-10')]);
-  return { context, controller, writer: writerOf(publicKeyInfo(key)) };
+  return { context, controller, writer: writerIdOf(publicKeyInfo(key)) };
 }
 
 async function listed(context: TestContext, filter: AuditFilter): Promise<string[]> {

@@ -107,8 +107,8 @@ export class Answers {
 /** The bundle has entries for absolute mounts too, such as `/`. They mean the node's files. */
 async function relativeMounts({ bundle, stack }: Asked['input']): Promise<string[]> {
   if (!bundle || stack === undefined) return [];
-  const [{ inputOf }, { convertCompose }] = await Promise.all([import('#compose/bundle.ts'), import('#compose/convert.ts')]);
-  return convertCompose({ ...inputOf(bundle), stack }).relative.map(({ path }) => path);
+  const [{ composeInputOf }, { convertCompose }] = await Promise.all([import('#compose/bundle.ts'), import('#compose/convert.ts')]);
+  return convertCompose({ ...composeInputOf(bundle), stack }).relative.map(({ path }) => path);
 }
 
 /** Each costs a round trip, so all but the last are full. */

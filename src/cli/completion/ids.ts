@@ -10,7 +10,7 @@ import { parseDuration } from '#model/core/duration.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Service } from '#model/core/generated.ts';
 import { parseKey, prefixOf } from '#model/core/keys.ts';
-import { isUsable, secretName } from '#model/secrets/secrets.ts';
+import { isServiceSecret, secretName } from '#model/secrets/secrets.ts';
 import { chooseApi } from '#cli/api/logins.ts';
 import type { Context, StoreContext } from '#cli/core/context.ts';
 import { cacheDirectory } from '#platform/user-directories.ts';
@@ -77,7 +77,7 @@ async function read(store: StoreContext['store'], clusterId: string, records: Re
   const keys = (records === 'job' ? kvs.filter((kv) => serviceIn(kv)?.kind === 'job') : kvs).map(({ key }) => parseKey(clusterId, key));
   const ids = keys.flatMap((key) => (key?.kind === kind ? [Object.values(key.ids)] : []));
   if (kind !== 'secret') return ids.map((all) => all.join('/'));
-  return ids.flatMap(([scope = '', name = '']) => (isUsable({ scope, name }) ? secretName({ scope, name }) : []));
+  return ids.flatMap(([scope = '', name = '']) => (isServiceSecret({ scope, name }) ? secretName({ scope, name }) : []));
 }
 
 /** The lines of the file if it is new enough, else those that `load` returns. After a failure, the old ones count as new. */

@@ -8,7 +8,7 @@ import { convertCompose } from '#compose/convert.ts';
 import { describeFinding } from '#compose/file/findings.ts';
 import { declaredPortsOf } from '#model/network/ports.ts';
 import { parseManifests } from '#ops/write/manifest.ts';
-import { inputOf, packBundle } from '#compose/bundle.ts';
+import { composeInputOf, packBundle } from '#compose/bundle.ts';
 import { readLocal } from './compose-bundle.ts';
 import { runHere } from '#cli/testing/run.ts';
 
@@ -37,7 +37,7 @@ for (const [stack, ports] of Object.entries(stacks)) {
     const names = stack === 'plausible' ? ['compose.yaml', 'compose.override.yaml'] : ['compose.yaml'];
     const machine = { home: '/home/anna', variables: new Map<string, string>(), read: readLocal };
     const { bundle } = packBundle({ names, directory: from, env_files: [], profiles: [] }, machine, undefined);
-    const input = { ...inputOf(bundle), environment: 'prod' as const };
+    const input = { ...composeInputOf(bundle), environment: 'prod' as const };
     const { findings, policies, services } = convertCompose(input);
     assert.deepEqual(findings.filter(({ effect }) => effect === 'refused').map(describeFinding), []);
     const declared = services.map((one) => [one.name, declaredPortsOf(one)] as const).filter(([, own]) => own.length > 0);

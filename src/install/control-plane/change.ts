@@ -11,7 +11,7 @@ import {
   checkVersions,
   clientUrl,
   isHealthy,
-  limitsOf,
+  etcdLimitsOf,
   type Member,
   planAdd,
   planRemove,
@@ -105,7 +105,7 @@ async function checkMachines(
   }
   const versions = checked.map(({ version }) => /^\d+\.\d+\.\d+$/.exec(version ?? '')?.[0] ?? '0.0.0');
   terminal.err(`etcd ${[...new Set(versions)].join(', ')} cannot prevent this:\n`);
-  for (const { message } of limitsOf(versions)) terminal.err(`  - ${message}\n`);
+  for (const { message } of etcdLimitsOf(versions)) terminal.err(`  - ${message}\n`);
   const running = members.flatMap(({ isEmbedded, version }) => (isEmbedded ? [] : (version ?? [])));
   checkVersions(versions, running, allowOldEtcd);
   return true;

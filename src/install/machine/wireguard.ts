@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { installPaths, wireguardUnit } from '#model/install/installation.ts';
 import { type AgentPaths, defaultConfigFile, defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
 import type { MeshPlace } from '#plan/install/wireguard.ts';
-import { firstState, type WireguardState } from '#plan/network/wireguard/interface.ts';
+import { firstWireguardState, type WireguardState } from '#plan/network/wireguard/interface.ts';
 import { readTable } from '#platform/config.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { startUnit } from '#platform/system/release.ts';
@@ -44,7 +44,7 @@ export async function startWireguard({ address, endpoint, range }: MeshPlace): P
     const key = (await readOwnKey(diskFiles, paths)) ?? createWireguardKey();
     await writeOwnKey(diskFiles, paths, key);
     const peer = { address, type: 'node', name: 'first', public_key: publicKeyOf(key), endpoint } as const;
-    await writeWireguardState(diskFiles, paths, firstState(range, address, [peer], [address]));
+    await writeWireguardState(diskFiles, paths, firstWireguardState(range, address, [peer], [address]));
   }
   await startUnit(wireguardUnit, 'restart');
 }

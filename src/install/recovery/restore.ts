@@ -18,7 +18,7 @@ import { saveAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles, readMasterKey } from '#pki/ca/master-keys.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
-import { keysOf, storageOf } from '#plan/backups/targets.ts';
+import { parseTargetKeys, storageOf } from '#plan/backups/targets.ts';
 import { lostNodeId, nodeToTakeOver, type Restore, restoreRisks, takenOver } from '#plan/install/recovery/restore.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
@@ -107,7 +107,7 @@ export async function openBackup(host: InstallHost, options: RestoreOptions): Pr
     ...(await host.readTargetKeys(place, async () => (await input()).replaceAll(/^#.*|AGE-SECRET-KEY-1\w+/gim, ''))),
   };
   const storage = storageOf(given);
-  const [keys, recoveryKey] = [keysOf(storage.type, given), await readKey()];
+  const [keys, recoveryKey] = [parseTargetKeys(storage.type, given), await readKey()];
   host.terminal.err(`reading the backup of the cluster from ${storage.location}\n`);
   const refusals: PhotonError[] = [];
   for await (const { cluster, file, target: name } of readClusterBackups(storage, keys, host.signal)) {

@@ -47,7 +47,7 @@ export type ResolvedUpdate = Required<Omit<NonNullable<t.Service['update']>, 'fo
  * writable local volume, joined network) or `max_surge` is 0, else start-first. A writable local volume always forces stop-first, with one
  * instance unavailable.
  */
-export function updateOf(service: PortsSpec & Pick<t.Service, 'update'>, hasImageVolumes = false): ResolvedUpdate {
+export function updateSettingsOf(service: PortsSpec & Pick<t.Service, 'update'>, hasImageVolumes = false): ResolvedUpdate {
   const update = service.update ?? {};
   const hasData = hasImageVolumes || dataVolumes(service.run).length > 0;
   const isOverruled = hasData && update.order === 'start-first';

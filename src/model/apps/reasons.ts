@@ -2,7 +2,7 @@
 import { bytesText, cpusText } from '#model/core/bytes.ts';
 import { deleteCommand, editCommand } from '#model/core/commands.ts';
 import { failure } from '#model/core/failures.ts';
-import { because, cpuKeys, memoryKeys, nodeLogs } from '#model/core/phrases.ts';
+import { because, cpuKeys, memoryKeys, nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 
 const rollout = fact({ service: 'text', revision: 'text', previous: 'text?' }, ({ revision, previous }) =>
@@ -13,7 +13,7 @@ const rollout = fact({ service: 'text', revision: 'text', previous: 'text?' }, (
 const crash = { failures: 'number?', retry_at: 'text?', output: 'text?' } as const;
 
 /** Describes why the kernel killed a process for lack of memory. Even with a limit, the node itself may have run out. */
-export function memoryLack(limit: number | undefined): string {
+export function outOfMemoryText(limit: number | undefined): string {
   return limit === undefined ? 'its node ran out of memory' : `out of memory, with a limit of ${bytesText(limit)}`;
 }
 
@@ -26,7 +26,7 @@ export const appReasons = {
   starting: row(
     {},
     () => 'its agent pulls the image, starts the app, or waits for the first successful probe',
-    ({ node, output }) => `wait; if it stays, read ${output}, and the log of the agent: ${nodeLogs({ node })}`,
+    ({ node, output }) => `wait; if it stays, read ${output}, and the log of the agent: ${nodeLogsCommand({ node })}`,
   ),
   waiting_for_dependency: row(
     { services: 'texts', problems: 'texts' },
@@ -89,7 +89,7 @@ export const appReasons = {
   /** `limit`: in bytes. */
   out_of_memory: row(
     { limit: 'number?', ...crash },
-    ({ limit, output }) => withOutput(`killed: ${memoryLack(limit)}`, output),
+    ({ limit, output }) => withOutput(`killed: ${outOfMemoryText(limit)}`, output),
     (_, { limit }) =>
       limit === undefined
         ? `free memory on its node, or reserve some with a limit: ${memoryKeys}`
@@ -232,7 +232,7 @@ export const appReasons = {
   started: fact({}, () => 'started'),
   restarted: fact({}, () => 'restarted'),
   ready: fact({}, () => 'ready'),
-  process_killed: fact({ limit: 'number?' }, ({ limit }) => `the kernel killed one of its processes: ${memoryLack(limit)}`),
+  process_killed: fact({ limit: 'number?' }, ({ limit }) => `the kernel killed one of its processes: ${outOfMemoryText(limit)}`),
   completed: fact({}, () => 'the app exited with code 0, and is not restarted (run.restart_policy)'),
   stopped: fact({ signal: 'text?' }, ({ signal }) => `stopped with ${signal ?? 'its default signal'}`),
   gone: fact({}, () => 'nothing of it is left on its node'),

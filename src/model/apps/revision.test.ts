@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { updateOf } from './defaults.ts';
+import { updateSettingsOf } from './defaults.ts';
 import { runOf } from './run.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import { revisionOf } from './revision.ts';
@@ -149,8 +149,8 @@ test('a revision changes with each field that it covers, and with no other field
   assert.equal(revisionOf(unmanaged), undefined);
 });
 
-test('updateOf chooses stop-first if old and new instances can not run side by side', () => {
-  const orderOf = (part: Partial<Service>): string => updateOf({ ...part }).order;
+test('updateSettingsOf chooses stop-first if old and new instances can not run side by side', () => {
+  const orderOf = (part: Partial<Service>): string => updateSettingsOf({ ...part }).order;
   assert.equal(orderOf({}), 'start-first');
   assert.equal(orderOf({ run: { image: 'x', host_port: 80 } }), 'stop-first');
   assert.equal(orderOf({ extra_ports: [{ port: 80, host_port: 80 }] }), 'stop-first');
@@ -158,6 +158,6 @@ test('updateOf chooses stop-first if old and new instances can not run side by s
   assert.equal(orderOf({ run: { image: 'x', volumes: [{ source: 'v', target: '/v', read_only: true }] } }), 'start-first');
   assert.equal(orderOf({ run: { image: 'x', volumes: [{ source: '/nas', target: '/v', local: false }] } }), 'start-first');
   assert.equal(orderOf({ update: { max_surge: 0 } }), 'stop-first');
-  assert.equal(updateOf({ update: { max_surge: 0 } }).max_unavailable, 1);
+  assert.equal(updateSettingsOf({ update: { max_surge: 0 } }).max_unavailable, 1);
   assert.equal(orderOf({ update: { order: 'start-first' }, run: { image: 'x', host_port: 80 } }), 'start-first');
 });

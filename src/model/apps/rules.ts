@@ -2,7 +2,7 @@
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Service } from '#model/core/generated.ts';
 import { type Refuse, show } from '#model/core/problem.ts';
-import { healthOf, updateOf } from './defaults.ts';
+import { healthOf, updateSettingsOf } from './defaults.ts';
 import { calledProtocolOf, claimedPortsOf } from '#model/network/ports.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 
@@ -26,7 +26,7 @@ export function checkUpdate(service: Service, refuse: Refuse): void {
     refuse('$.update.follow', update.follow, 'follow', 'needs a tag in run.image, without a digest; leave it out');
   const obstacle = update.canary ? canaryObstacle(service) : undefined;
   if (obstacle) refuse('$.update.canary', update.canary, 'rollout', `needs instances beside the old ones, but ${obstacle}; leave it out`);
-  const { order, max_surge, max_unavailable, min_ready_s, deadline_s } = updateOf(service);
+  const { order, max_surge, max_unavailable, min_ready_s, deadline_s } = updateSettingsOf(service);
   if (update.max_surge === 0 && update.max_unavailable === 0) {
     refuse(
       '$.update',

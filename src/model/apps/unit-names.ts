@@ -14,7 +14,7 @@ export function containerName(cluster: string, instance: string): string {
 }
 
 /** Returns the default host name of a container. It survives updates, because apps such as RabbitMQ keep their data under it. */
-export function hostnameOf(service: string, slot: number): string {
+export function defaultHostnameOf(service: string, slot: number): string {
   return shortened(`${service}-${slot}`, longestHostName);
 }
 

@@ -1,6 +1,6 @@
 // Reasons that are about the CA, and the certificates of nodes and services.
 import { failure } from '#model/core/failures.ts';
-import { because, listed, reachSigner } from '#model/core/phrases.ts';
+import { because, listed, signerAdvice } from '#model/core/phrases.ts';
 import { type About, fact, row } from '#model/core/reason-row.ts';
 
 /** Returns the advice to join again, for a node that can't request a new certificate with its current one. */
@@ -24,13 +24,13 @@ export const certificateReasons = {
   certificate_pending: row(
     { service: 'text', problem: 'text?', advice: 'text?' },
     ({ service, problem }) => `${service} has no certificate on this node yet${because(problem)}`,
-    (about) => `${reachSigner(about)}; see photoncloud-ctl why node/${about.node}`,
+    (about) => `${signerAdvice(about)}; see photoncloud-ctl why node/${about.node}`,
   ),
-  certificate_failed: row({ problem: 'text' }, ({ problem }) => problem, reachSigner),
+  certificate_failed: row({ problem: 'text' }, ({ problem }) => problem, signerAdvice),
   certificate_expired: row(
     { service: 'text', expired_at: 'text' },
     ({ service, expired_at }) => `the certificate of ${service} expired ${expired_at}`,
-    reachSigner,
+    signerAdvice,
   ),
   certificate_revoked: row(
     { service: 'text?', problem: 'text?' },
@@ -41,7 +41,7 @@ export const certificateReasons = {
     'to allow it new certificates: photoncloud-ctl cert renew service/NAME',
   ),
   identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem, joinAgain),
-  api_unreachable: failure(reachSigner),
+  api_unreachable: failure(signerAdvice),
   api_denied: failure("the controller's log shows why it does not sign for this node"),
   // What doctor finds among files with keys.
   file_owner: row(
@@ -111,8 +111,8 @@ export const certificateReasons = {
     joinAgain,
     'critical',
   ),
-  certificates_expired: row({ holders: 'texts' }, ({ holders }) => `expired: ${listed(holders)}`, reachSigner, 'critical'),
-  renewal_late: row({ holders: 'texts' }, ({ holders }) => `not renewed in time: ${listed(holders)}`, reachSigner),
+  certificates_expired: row({ holders: 'texts' }, ({ holders }) => `expired: ${listed(holders)}`, signerAdvice, 'critical'),
+  renewal_late: row({ holders: 'texts' }, ({ holders }) => `not renewed in time: ${listed(holders)}`, signerAdvice),
   revoked_in_use: row(
     { holders: 'texts' },
     ({ holders }) => `revoked, and still in use: ${listed(holders)}`,

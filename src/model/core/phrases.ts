@@ -10,12 +10,12 @@ export const editMeta = 'photoncloud-ctl edit cluster';
 const mostNamed = 8;
 
 /** Returns the command that prints the output of a node's agent, sidecars and Caddy. */
-export function nodeLogs({ node }: Pick<About, 'node'>): string {
+export function nodeLogsCommand({ node }: Pick<About, 'node'>): string {
   return `photoncloud-ctl logs node/${node}`;
 }
 
 /** Returns the advice for a node that needs a controller to sign its certificate. */
-export function reachSigner({ node, signers }: About): string {
+export function signerAdvice({ node, signers }: About): string {
   if (signers?.length === 0) return 'start a controller with the CA directory (--ca-dir): none that runs signs certificates';
   const which = signers ? `a controller that signs: ${signers.slice(0, mostNamed).join(', ')}` : 'a controller with a CA directory';
   return `check that ${node === unnamed.node ? 'the node' : node} reaches ${which}`;

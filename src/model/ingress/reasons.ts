@@ -1,7 +1,7 @@
 // Reasons that are about routes, Caddy, and the certificates and local names of hosts.
 import { bytesText } from '#model/core/bytes.ts';
 import { failure } from '#model/core/failures.ts';
-import { nodeLogs } from '#model/core/phrases.ts';
+import { nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row, unnamed } from '#model/core/reason-row.ts';
 import { editCommand } from '#model/core/commands.ts';
 
@@ -50,7 +50,7 @@ export const ingressReasons = {
       if (cause === 'grant')
         return `an operator applies the service with --allow-host-access; photoncloud-ctl why ${service} shows its grant`;
       if (cause === 'limit') return 'remove another TCP or UDP route';
-      if (cause === 'sidecar') return `read the sidecar's log: ${nodeLogs({ node })}`;
+      if (cause === 'sidecar') return `read the sidecar's log: ${nodeLogsCommand({ node })}`;
       const other = `another port for listen: ${editCommand('service', service)}`;
       if (cause === 'policy') return `change the policy in the agent's configuration and restart the agent, or choose ${other}`;
       return cause === 'program'
@@ -122,7 +122,7 @@ export const ingressReasons = {
   https_pending: row(
     { host: 'text' },
     ({ host }) => `${host} has no certificate yet`,
-    (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogs(about)}`,
+    (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogsCommand(about)}`,
     'notice',
   ),
   https_failed: row(
@@ -143,7 +143,7 @@ export const ingressReasons = {
   https_expired: row(
     { host: 'text', expired_at: 'text' },
     ({ host, expired_at }) => `the certificate of ${host} expired ${expired_at}`,
-    (about) => `renew it: ${nodeLogs(about)} shows why the node has no newer one`,
+    (about) => `renew it: ${nodeLogsCommand(about)} shows why the node has no newer one`,
     'critical',
   ),
   host_elsewhere: row(

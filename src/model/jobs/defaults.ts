@@ -15,7 +15,7 @@ export interface ResolvedJob {
 }
 
 /** Returns the settings for the runs of a job, with their defaults. */
-export function jobOf(service: Pick<t.Service, 'job'>): ResolvedJob {
+export function jobSettingsOf(service: Pick<t.Service, 'job'>): ResolvedJob {
   const job = service.job ?? {};
   return {
     parallelism: job.parallelism ?? 1,

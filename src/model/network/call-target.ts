@@ -1,7 +1,7 @@
 // The part of a service that sidecars read.
 // Guarantees: each field is copied by name, so that no new or unknown field of a service reaches other nodes.
 import { extraPortsOf, hasEveryPort } from './ports.ts';
-import { trafficOf } from './defaults.ts';
+import { trafficSettingsOf } from './defaults.ts';
 import type { CallTarget, Service } from '#model/core/generated.ts';
 
 export type TargetSpec = NonNullable<CallTarget['spec']>;
@@ -20,7 +20,7 @@ export function targetSpecOf(service: Service): TargetSpec {
     ...(service.mtls_required && { mtls_required: true }),
     ...(mode === 'none' && { mesh_mode: mode }),
     ...(stack !== undefined && { stack }),
-    ...(service.traffic && { traffic: trafficOf(service) }),
+    ...(service.traffic && { traffic: trafficSettingsOf(service) }),
     ...(service.routes?.length && { has_routes: true }),
   };
 }

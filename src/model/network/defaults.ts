@@ -8,14 +8,14 @@ export function joinedNetworksOf({ networks, stack }: Pick<t.Service, 'networks'
 }
 
 /** Returns how many seconds a draining instance may keep its connections. */
-export function drainOf(service: Pick<t.Service, 'drain_s'>): number {
+export function drainSecondsOf(service: Pick<t.Service, 'drain_s'>): number {
   return service.drain_s ?? 30;
 }
 
 export type ResolvedTraffic = Required<NonNullable<t.Service['traffic']>>;
 
 /** Returns the settings with which sidecars call a service. By default one attempt may take as long as the whole call. */
-export function trafficOf(service: { traffic?: t.Service['traffic'] }): ResolvedTraffic {
+export function trafficSettingsOf(service: { traffic?: t.Service['traffic'] }): ResolvedTraffic {
   const traffic = service.traffic ?? {};
   const timeout_ms = traffic.timeout_ms ?? 60_000;
   return {

@@ -1,5 +1,5 @@
 // Reasons that are about calls between services: addresses, ports, sidecars and the firewall.
-import { because, editMeta, listed, nodeLogs } from '#model/core/phrases.ts';
+import { because, editMeta, listed, nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { wireguardPort } from './wireguard.ts';
 
@@ -85,12 +85,12 @@ export const networkReasons = {
   sidecar_down: row(
     { problem: 'text' },
     ({ problem }) => problem,
-    (about) => `read the sidecar's log: ${nodeLogs(about)}`,
+    (about) => `read the sidecar's log: ${nodeLogsCommand(about)}`,
   ),
   sidecar_problem: row(
     { service: 'text', problem: 'text' },
     ({ service, problem }) => `${service}: ${problem}`,
-    (about) => `read the sidecar's log: ${nodeLogs(about)}`,
+    (about) => `read the sidecar's log: ${nodeLogsCommand(about)}`,
   ),
   sidecar_started: fact({ process: 'text' }, ({ process }) => `${process} started`),
   sidecar_restarted: fact({ process: 'text' }, ({ process }) => `${process} had exited and was restarted`),
@@ -107,7 +107,7 @@ export const networkReasons = {
   network_pending: row(
     { service: 'text', problem: 'text?', advice: 'text?' },
     ({ service, problem }) => `${service} has no network on this node yet${because(problem)}`,
-    (about) => `wait; if it stays, read the log of the agent: ${nodeLogs(about)}`,
+    (about) => `wait; if it stays, read the log of the agent: ${nodeLogsCommand(about)}`,
   ),
   isolation_off: row(
     { problem: 'text' },

@@ -1,7 +1,7 @@
 // Reasons that are about a node: why it takes no work, or can't do it.
 import { runtimeName } from './container-engines.ts';
 import { failure } from '#model/core/failures.ts';
-import { nodeLogs } from '#model/core/phrases.ts';
+import { nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { deleteCommand, uncordonCommand } from '#model/core/commands.ts';
 
@@ -106,7 +106,7 @@ export const nodeReasons = {
   processes_unknown: row(
     { problem: 'text' },
     ({ problem }) => `the agent can't list its processes: ${problem}`,
-    (about) => `read the log of the agent, which could not list its processes: ${nodeLogs(about)}`,
+    (about) => `read the log of the agent, which could not list its processes: ${nodeLogsCommand(about)}`,
   ),
   driver_off: row(
     { driver: 'text', assignment: 'text?' },

@@ -1,5 +1,5 @@
 // Reasons that are about secrets and their master key.
-import { because, reachSigner } from '#model/core/phrases.ts';
+import { because, signerAdvice } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { secretCommand, secretTitle } from './secrets.ts';
 
@@ -21,7 +21,7 @@ export const secretReasons = {
   secret_pending: row(
     { secrets: 'texts', problem: 'text?', advice: 'text?' },
     ({ secrets, problem }) => `its node does not have the secret ${secrets.join(', ')} yet${because(problem)}`,
-    reachSigner,
+    signerAdvice,
   ),
   signalled: fact({ signals: 'texts' }, ({ signals }) => `got ${signals.join(' and ')} for new versions of its secrets`),
   // The master key.

@@ -27,7 +27,7 @@ export const oidcSecret: SecretId = { scope: clusterScope, name: 'oidc' };
 const withoutStack = '_';
 
 /** Returns the scope whose secrets the services of a stack, or those without one, can use. */
-export function scopeOf(stack: string | undefined): string {
+export function secretScopeOf(stack: string | undefined): string {
   return stack ?? withoutStack;
 }
 
@@ -37,7 +37,7 @@ export function stackOfScope(scope: string): string | undefined {
 }
 
 /** Checks whether services can use a secret. They can't use the cluster's own keys and registry logins, which are secrets too. */
-export function isUsable({ name, scope }: SecretId): boolean {
+export function isServiceSecret({ name, scope }: SecretId): boolean {
   return /^\w[\w.-]{0,252}$/.test(name) && /^(_|[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)$/.test(scope);
 }
 
@@ -50,8 +50,8 @@ export interface SecretName {
 
 /** Parses the name of a secret. Throws `invalid_argument` without quoting the text, which may be a secret value. */
 export function parseSecretId({ name: text, stack }: SecretName): SecretId {
-  const [, scope = scopeOf(stack), name = text] = (stack === undefined && /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text)) || [];
-  if (isUsable({ scope, name }) || isOidcSecret({ scope, name })) return { scope, name };
+  const [, scope = secretScopeOf(stack), name = text] = (stack === undefined && /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text)) || [];
+  if (isServiceSecret({ scope, name }) || isOidcSecret({ scope, name })) return { scope, name };
   throw new PhotonError('invalid_argument', 'the name of the secret or of its stack is invalid', {
     expected: 'letters, digits, dots, dashes and underscores; for a stack lower-case letters, digits and dashes',
   });

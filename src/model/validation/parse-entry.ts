@@ -68,7 +68,7 @@ export function idProblems(clusterId: string, kind: Kind, ids: Readonly<Record<s
   // The key shows which agent wrote the event.
   const writer = kind === 'event' && ids['node_id'] !== undefined ? `agent/${ids['node_id']}` : undefined;
   if (writer !== undefined && fields['by'] !== writer) disagree('$.by', fields['by'], writer);
-  const subject = subjectOf(clusterId, kind, ids);
+  const subject = spiffeIdOfKey(clusterId, kind, ids);
   if (subject !== undefined && fields['subject'] !== subject) disagree('$.subject', fields['subject'], subject);
   return problems;
 }
@@ -87,7 +87,7 @@ function idPattern(field: string): RegExp {
 }
 
 /** Returns the SPIFFE id that a certificate's record must have as its subject, derived from its key. */
-function subjectOf(clusterId: string, kind: Kind, ids: Readonly<Record<string, string>>): string | undefined {
+function spiffeIdOfKey(clusterId: string, kind: Kind, ids: Readonly<Record<string, string>>): string | undefined {
   if (kind === 'node-certificate') return `spiffe://photoncloud/${clusterId}/node/${ids['node_id']}`;
   if (kind === 'service-certificate' || kind === 'issued-certificate') return `spiffe://photoncloud/${clusterId}/service/${ids['service']}`;
   return undefined;

@@ -96,7 +96,7 @@ function firstSentence(description: string): string {
 }
 
 /** Turns an error of ajv into a problem; undefined if the error only repeats another one (propertyNames). */
-export function problemOf(error: ErrorObject, root: unknown, { hidesValue = false } = {}): Problem | undefined {
+export function schemaProblemOf(error: ErrorObject, root: unknown, { hidesValue = false } = {}): Problem | undefined {
   const at = pathOf(error.instancePath, root);
   const schema = (error.parentSchema ?? {}) as Schema;
   if (error.keyword === 'propertyNames') return undefined;
@@ -126,7 +126,7 @@ function missing(error: ErrorObject, at: string, schema: Schema): Problem {
 }
 
 /** Returns an unknown field with the one that was probably meant: a similar name beside it, or the same name elsewhere in the record. */
-export function unknownOf(error: ErrorObject, root: unknown, record: Schema): UnknownField {
+export function unknownFieldOf(error: ErrorObject, root: unknown, record: Schema): UnknownField {
   const name = String(error.params['additionalProperty']);
   const siblings = Object.keys(((error.parentSchema ?? {}) as Schema).properties ?? {});
   const near =

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { healthOf, updateOf } from '#model/apps/defaults.ts';
+import { healthOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { appAddrOf, portRangeOf, timingsOf } from '#model/nodes/defaults.ts';
 import { extraPortsOf } from '#model/network/ports.ts';
 import { resolveRun } from '#model/apps/run.ts';
-import { trafficOf } from '#model/network/defaults.ts';
+import { trafficSettingsOf } from '#model/network/defaults.ts';
 import { encodeRecord, maxRecordBytes, validateRecord } from './validate.ts';
 import { parseEntry } from './parse-entry.ts';
 import type { Run, Service } from '#model/core/generated.ts';
@@ -564,8 +564,8 @@ test('defaults in code equal the defaults of the schemas', () => {
   };
   subset(timingsOf(undefined), defaultsIn(schemaOf('cluster').properties?.['timings']));
   subset(healthOf({ protocol: 'http' }), defaultsIn(properties['health']));
-  subset(updateOf({}), defaultsIn(properties['update']));
-  subset(trafficOf({}), defaultsIn(properties['traffic']));
+  subset(updateSettingsOf({}), defaultsIn(properties['update']));
+  subset(trafficSettingsOf({}), defaultsIn(properties['traffic']));
   subset(extraPortsOf({ extra_ports: [{ port: 1 }] })[0] ?? {}, defaultsIn(properties['extra_ports']?.items));
   subset(resolveRun({}), defaultsIn(properties['run']));
   subset(resolveRun({}).sandbox, defaultsIn(resolveSchema(properties['run'] ?? {}).properties?.['sandbox']));

@@ -4,7 +4,7 @@ import { canonicalJson } from '#model/core/digest.ts';
 import { specIdOf } from '#model/apps/revision.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { type AnyRecord, type Kind, kinds, type RecordByKind } from '#model/core/kinds.ts';
-import { problemOf, unknownFieldProblem, unknownOf } from './schema-problems.ts';
+import { schemaProblemOf, unknownFieldProblem, unknownFieldOf } from './schema-problems.ts';
 import { largestPart, type Problem, type UnknownField } from '#model/core/problem.ts';
 import { checkRules } from './rules.ts';
 import { checkSchema, schemaOf } from './schema.ts';
@@ -30,8 +30,8 @@ export function validateRecord<K extends Kind>(kind: K, value: unknown, options:
   const tooLarge = checkSize(value, options.bytes);
   if (tooLarge) return { ok: false, problems: [tooLarge] };
   const { faults, unknown: errors } = checkSchema(kind, value);
-  const unknown = errors.slice(0, maxProblems).map((error) => unknownOf(error, value, schemaOf(kind)));
-  const problems = faults.slice(0, maxProblems).flatMap((error) => problemOf(error, value) ?? []);
+  const unknown = errors.slice(0, maxProblems).map((error) => unknownFieldOf(error, value, schemaOf(kind)));
+  const problems = faults.slice(0, maxProblems).flatMap((error) => schemaProblemOf(error, value) ?? []);
   if (unknown.length > 0 && options.bytes !== undefined && sizeOf(value) === undefined) problems.push(tooDeep);
   if (options.unknownFields === 'refuse') problems.push(...unknown.map((field) => unknownFieldProblem(field, kinds[kind].title)));
   if (faults.length === 0) {

@@ -1,6 +1,6 @@
 // Shows and controls the rollouts of a service.
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
-import { healthOfRevision, updateOf } from '#model/apps/defaults.ts';
+import { healthOfRevision, updateSettingsOf } from '#model/apps/defaults.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
 import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -68,7 +68,7 @@ function withPause(service: Service, paused: boolean): Service {
 
 /** Stops replacing instances; those that run stay. @role deployer for stacks, changes */
 export function pauseRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
-  return changeService(context, name, (service) => (updateOf(service).paused ? service : withPause(service, true)));
+  return changeService(context, name, (service) => (updateSettingsOf(service).paused ? service : withPause(service, true)));
 }
 
 /** Continues a paused rollout. Throws `GrantNeeded`, and `conflict` if it waits for a promotion. @role deployer for stacks, changes */
@@ -76,7 +76,7 @@ export async function resumeRollout(context: OpContext, { service: name }: OfSer
   await checkMayStart(context, name);
   const waits = (await statusOf(context, name))?.rollout?.canary?.ready_at !== undefined;
   return changeService(context, name, (service) => {
-    if (updateOf(service).paused) return withPause(service, false);
+    if (updateSettingsOf(service).paused) return withPause(service, false);
     if (!waits) return service;
     const next = `To continue it: photoncloud-ctl rollout promote ${name}`;
     throw new PhotonError('conflict', 'its rollout waits for the promotion of its canaries', { where: `service/${name}`, next });
@@ -136,7 +136,7 @@ export async function restartService(
     context,
     name,
     (service) => {
-      if (updateOf(service).paused) throw pausedError(name);
+      if (updateSettingsOf(service).paused) throw pausedError(name);
       raised ??= (service.restart ?? 0) + 1;
       const next = isHeld ? service : keepsPin ? withKeptImage(service, revisions) : withPin(service, undefined);
       return { ...next, restart: Math.max(raised, service.restart ?? 0) };
@@ -242,13 +242,13 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
     name,
     (service) => {
       target = undoTarget(service, records, status, toRevision);
-      resumed = updateOf(service).paused;
+      resumed = updateSettingsOf(service).paused;
       next = withRevision(service, target, records);
       checkVersions(next, versionsOf, target);
       undone = differences(withPause(service, false), next);
       // The way back must not wait for a promotion.
       const isOther = target.revision !== requestedRevision(service, records, status);
-      return updateOf(service).canary > 0 && isOther ? withPromotion(next, target.revision, records) : next;
+      return updateSettingsOf(service).canary > 0 && isOther ? withPromotion(next, target.revision, records) : next;
     },
     writeWithGrant(context, { ...input, isUndo: true }, (one) => {
       grant = one && (one.after ? (one.write.expect === 0 ? 'created' : 'updated') : 'deleted');

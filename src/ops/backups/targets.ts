@@ -14,7 +14,7 @@ import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { minRetentionDaysOf } from '#plan/backups/keep.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { sourcesOf } from '#plan/backups/subject.ts';
-import { keysOf, type NewStorage, storageOf } from '#plan/backups/targets.ts';
+import { parseTargetKeys, type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 export interface NewBackupTarget extends NewStorage {
@@ -50,7 +50,7 @@ export interface AddedBackupTarget {
 export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
   const { minRetentionDays: days, name } = input;
   const storage = storageOf(input);
-  const keys: TargetKeys = keysOf(storage.type, input);
+  const keys: TargetKeys = parseTargetKeys(storage.type, input);
   const record = validated('backup-target', {
     name,
     storage,

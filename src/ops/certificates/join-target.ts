@@ -16,7 +16,7 @@ import { isCertified, type ClaimedNode } from '#plan/nodes/admission.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { entryOf, listKind, readOne } from '#ops/store/read.ts';
-import { hostsOf, peersIn } from '#plan/network/wireguard/addresses.ts';
+import { hostsOfUrls, peersIn } from '#plan/network/wireguard/addresses.ts';
 
 /** Options for the node that a machine becomes. */
 export interface NewNodeOptions {
@@ -81,7 +81,7 @@ export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
   const apis = living.filter(({ ca_ids }) => ca_ids.includes(signing.ca_id)).flatMap(({ api }) => api);
   // A machine is outside the WireGuard mesh until it has joined.
   const inMesh = new Set(peersIn(await listKind(context, 'peer')).valid.map(({ record }) => record.address));
-  const outside = apis.filter((api) => !inMesh.has(hostsOf([api]).join()));
+  const outside = apis.filter((api) => !inMesh.has(hostsOfUrls([api]).join()));
   const controllers = outside.length > 0 ? outside : apis;
   if (controllers.length > 0) return { controllers, caFingerprint: root.fingerprint_sha256 };
   throw new PhotonError(

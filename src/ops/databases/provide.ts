@@ -16,11 +16,11 @@ import {
   type Database,
   databasesOn,
   jobNameOf,
-  jobOf,
+  databaseJobOf,
   loginsSecretOf,
   mostDatabasesOfStack,
   newLogin,
-  requestsOf,
+  requestedDatabasesOf,
   type Server,
   serverOf,
   sqlNameOf,
@@ -78,7 +78,7 @@ const recordsOf = ({ contents, jobs, policies }: Part) => ({
 /** Throws `invalid_argument`, `invalid_record`, and as `Secrets`. */
 export async function planDatabases(context: SecretsContext, given: readonly Service[]): Promise<Provision> {
   const apps = given.map(withDatabases);
-  const asking = apps.filter((app) => requestsOf(app).length > 0);
+  const asking = apps.filter((app) => requestedDatabasesOf(app).length > 0);
   /** By the name of their server. */
   const shared = new Map<string, Part>();
   const writeShared = async (): Promise<void> => {
@@ -93,12 +93,12 @@ export async function planDatabases(context: SecretsContext, given: readonly Ser
   };
   for (const app of asking) {
     checkChange('service', [app.name], app);
-    for (const database of requestsOf(app)) {
+    for (const database of requestedDatabasesOf(app)) {
       const part = await partFor(own, shared, app, database);
       allow(own, app, database.server);
       if (!part || part.jobs.has(jobNameOf(database))) continue;
       const server = usableServer(part, app, database, part !== own);
-      const job = jobOf(server, database);
+      const job = databaseJobOf(server, database);
       const { logins, url } = await missingSecrets(part.context, server, database, part.services.has(job.name));
       if (logins) part.contents.set(secretKey(logins), logins);
       if (url) own.contents.set(secretKey(url), url);
@@ -124,7 +124,7 @@ async function writePart(part: Part): Promise<void> {
 
 /** For operations that write only one record. Throws `invalid_argument`. */
 export function refuseNewDatabases(app: Service): void {
-  const missing = requestsOf(app).find(
+  const missing = requestedDatabasesOf(app).find(
     (one) => !app.run?.secrets?.some(({ env, name }) => env === one.env && name === urlSecretOf(one).name),
   );
   if (!missing) return;

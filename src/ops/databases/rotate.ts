@@ -1,7 +1,7 @@
 // Requests new passwords for the databases of a server.
 // Guarantees: the user stores every value and allows it in each grant, so the controller only switches between versions. No version
 // becomes current here. If a previous rotation has added a password, this one continues with it.
-import { updateOf } from '#model/apps/defaults.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -14,7 +14,16 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { changeRecord } from '#ops/store/change.ts';
 import { readServices } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { type Database, databasesOn, jobOf, newLogin, type Server, sqlNameOf, urlOf, usersOf } from '#plan/databases/records.ts';
+import {
+  type Database,
+  databasesOn,
+  databaseJobOf,
+  newLogin,
+  type Server,
+  sqlNameOf,
+  urlOf,
+  consumersOfDatabase,
+} from '#plan/databases/records.ts';
 import { restartsForPassword, type RotationPhase, rotationPhases, secretOfPhase } from '#plan/databases/rotation-steps.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
@@ -53,7 +62,9 @@ export async function startDatabaseRotation(
   const namesIn = ({ rotation }: DatabaseChange) => rotation?.databases.map((one) => sqlNameOf({ ...one, server: name }));
   const last = await readLastChange(context, name, (open) => sameJson(namesIn(open), names));
   if (last.change && last.change.outcome === undefined) return { request_id: last.change.request_id, under_way: true, databases: names };
-  const paused = databases.flatMap((one) => usersOf(one, services)).find((one) => restartsForPassword(one) && updateOf(one).paused);
+  const paused = databases
+    .flatMap((one) => consumersOfDatabase(one, services))
+    .find((one) => restartsForPassword(one) && updateSettingsOf(one).paused);
   if (paused) throw pausedError(paused.name);
   const secrets = databases.flatMap((one) => rotationPhases.map((phase) => secretOfPhase(server, one, phase)));
   const consumers = services.filter((one) => !isOneOff(one) && secrets.some((id) => uses(one, id))).map((one) => one.name);
@@ -62,7 +73,7 @@ export async function startDatabaseRotation(
   // After an upgrade, the jobs still have the previous image.
   await writeJobs(
     context,
-    databases.map((one) => jobOf(server, one)),
+    databases.map((one) => databaseJobOf(server, one)),
   );
   const staged: Staged[] = [];
   for (const database of databases) staged.push(await stageVersions(context, server, database));

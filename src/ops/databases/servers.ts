@@ -22,7 +22,7 @@ import {
   type Server,
   serverOf,
   sqlNameOf,
-  usersOf,
+  consumersOfDatabase,
   withAllowedStack,
 } from '#plan/databases/records.ts';
 import { changeFailure } from '#plan/databases/change.ts';
@@ -153,7 +153,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       const databases = databasesOn(service, services).map((one) => ({
         database: sqlNameOf(one),
         job: jobNameOf(one),
-        services: usersOf(one, services).map(({ name }) => name),
+        services: consumersOfDatabase(one, services).map(({ name }) => name),
       }));
       return {
         server: service.name,

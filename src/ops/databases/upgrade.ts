@@ -5,7 +5,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
 import { readServices } from '#ops/store/read.ts';
 import { type Server, serverOf } from '#plan/databases/records.ts';
-import { planUpgrade, upgradeOf } from '#plan/databases/upgrade.ts';
+import { planDatabaseUpgrade, upgradeOf } from '#plan/databases/upgrade.ts';
 import { readServer, unknownImage, volumeOf, wholeImage } from './servers.ts';
 import { writeJobs } from './steps.ts';
 import { readLastChange, requestChange } from './change.ts';
@@ -54,7 +54,7 @@ async function writeUpgradeJobs(context: OpContext, from: Server, image: string,
   const difference = to.version.map((part, at) => part - (from.version[at] ?? part)).find((one) => one !== 0) ?? 0;
   if (difference < 0) throw refusal('an older version cannot load the data of a newer one');
   const node = (await volumeOf(context, name))?.node_id;
-  const upgrade = node === undefined ? undefined : planUpgrade(from, to, { id, node });
+  const upgrade = node === undefined ? undefined : planDatabaseUpgrade(from, to, { id, node });
   if (!upgrade) throw refusal('it has no data in a volume of a node');
   await checkGranted(context, upgrade.server);
   await writeJobs(context, [upgrade.dump, upgrade.load]);

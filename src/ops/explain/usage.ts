@@ -8,7 +8,7 @@ import { readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { checkExists, idsOfFound, listKind } from '#ops/store/read.ts';
 import { historyStepMs, historySteps, sumHistories } from '#plan/explain/usage/history.ts';
-import { type Row, rowsOf, type Subject, subjects } from '#plan/explain/usage/rows.ts';
+import { type Row, usageRowsOf, type Subject, subjects } from '#plan/explain/usage/rows.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import { type Agents, type AgentsContext, type Unanswered, type UnansweredEvent, withAgents, withTimeLimit } from '#ops/core/agents.ts';
 
@@ -105,7 +105,7 @@ async function* measure(context: AgentsContext, { node, subject }: UsageQuery, p
     while (!signal.aborted) {
       const { loads, unanswered } = await nodes.read(patienceMs, node);
       if (signal.aborted) return;
-      yield { type: 'usage', rows: rowsOf(subject, loads), unanswered };
+      yield { type: 'usage', rows: usageRowsOf(subject, loads), unanswered };
       await context.clock.sleep(everyMs, signal).catch(() => undefined);
     }
   } finally {

@@ -1,7 +1,7 @@
 // What follows the restore of a cluster from its backup, or a new address of its first machine.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
-import { atAddress, type Restore, type Restored } from '#plan/install/recovery/restore.ts';
+import { nodeAtAddress, type Restore, type Restored } from '#plan/install/recovery/restore.ts';
 import { raisedEpoch } from '#plan/store/migration.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
@@ -32,5 +32,5 @@ export function confirmRestore(context: OpContext): Promise<Changed> {
 
 /** Enters the new address of a node. @role operator, changes */
 export async function setNodeAddress(context: OpContext, { ip, node }: { node: string; ip: string }): Promise<Changed> {
-  return changeRecord(context, 'node', [idOf('node', node)], (record) => atAddress(record, ip));
+  return changeRecord(context, 'node', [idOf('node', node)], (record) => nodeAtAddress(record, ip));
 }

@@ -8,7 +8,7 @@ import { revertCommand } from '#model/core/commands.ts';
 import { createContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
-import { groupOf, obstacleOf } from '#plan/moves/group.ts';
+import { groupOfSlot, obstacleOf } from '#plan/moves/group.ts';
 import {
   concerns,
   explainMove,
@@ -79,7 +79,7 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   const { tables } = snapshot;
   const { node_id: from, service, slot: digits } = recordNamed(tables, input.name);
   const slot = { service, slot: Number(digits) };
-  const group = groupOf(tables, slot, from);
+  const group = groupOfSlot(tables, slot, from);
   const [running] = (group?.slots ?? []).flatMap((one) => activeMoveOf(tables, one) ?? []);
   if (running?.to === to && running.desired !== 'cancelled') return startedOf(running, false, snapshot.revision);
   const refuse = (problem: string, next: string): never => {
@@ -128,7 +128,7 @@ export async function chooseVolume(context: OpContext, input: MarkedCopyInput): 
   const { tables } = snapshot;
   const { name, node: to } = input;
   const { from, ...slot } = ownerOfCopy(tables, input);
-  const group = groupOf(tables, slot, from);
+  const group = groupOfSlot(tables, slot, from);
   const refusal = (problem: string, next: string) =>
     new PhotonError('unsupported', `can't choose the copy on ${to}: ${problem}`, { where: `volume ${name}`, next });
   const copy = `give the service a new volume with its files: photoncloud-ctl volume copy ${name} NAME --node ${to}`;
@@ -187,7 +187,7 @@ function recordsNamed({ volumes }: ClusterTables, name: string): Volume[] {
 function recordNamed(tables: ClusterTables, name: string): Volume {
   const records = recordsNamed(tables, name);
   const [first] = records;
-  const together = first && groupOf(tables, { service: first.service, slot: Number(first.slot) }, first.node_id)?.records;
+  const together = first && groupOfSlot(tables, { service: first.service, slot: Number(first.slot) }, first.node_id)?.records;
   if (first && records.every((one) => together?.some(({ record }) => record === one))) return first;
   const places = records.map(({ node_id: node, service, slot }) => `${service}/${slot} on ${node}`).sort();
   throw new PhotonError('invalid_argument', `${name} is the data of several slots: ${places.join(', ')}`, { expected: 'SERVICE/SLOT' });

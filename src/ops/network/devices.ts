@@ -8,7 +8,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { listKind } from '#ops/store/read.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
-import { assignAddress, hostsOf, peersIn } from '#plan/network/wireguard/addresses.ts';
+import { assignAddress, hostsOfUrls, peersIn } from '#plan/network/wireguard/addresses.ts';
 
 /** What a device needs for its configuration. */
 export interface AddedDevice {
@@ -36,7 +36,7 @@ export async function addDevice(context: OpContext, { name, publicKey }: { name:
       next: 'A cluster gets one from: photoncloud-ctl install --network wireguard. To reach one service: photoncloud-ctl port-forward',
     });
   const apis = validRecordsOf(await listKind(context, 'controller'), 'controller').flatMap(({ api }) => api);
-  const dashboards = apis.filter((api) => isInRange(range, hostsOf([api]).join()));
+  const dashboards = apis.filter((api) => isInRange(range, hostsOfUrls([api]).join()));
   const ingress = validRecordsOf(await listKind(context, 'node'), 'node').flatMap(({ ip, roles }) =>
     roles?.includes('ingress') ? [ip] : [],
   );
@@ -46,7 +46,7 @@ export async function addDevice(context: OpContext, { name, publicKey }: { name:
       throw new PhotonError('already_exists', `the device ${name} exists already`, {
         next: `Choose another name, or first run: photoncloud-ctl peer delete ${name}`,
       });
-    const via = peers.valid.find(({ record }) => record.type === 'node' && hostsOf(dashboards).includes(record.address))?.record;
+    const via = peers.valid.find(({ record }) => record.type === 'node' && hostsOfUrls(dashboards).includes(record.address))?.record;
     if (via?.endpoint === undefined)
       throw new PhotonError('not_found', 'no controller runs on a node of the mesh, and a device dials such a node', {
         next: 'Start photoncloud-controller, then run the command again',

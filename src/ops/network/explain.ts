@@ -6,7 +6,7 @@ import { abilitiesOf } from '#model/core/drivers.ts';
 import type { CallTarget, ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
-import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
 import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
@@ -80,7 +80,7 @@ export async function explainCall(
   const valid = policies.flatMap((one) => (entryOf(one)?.record as MTLSPolicy | undefined) ?? []);
   const query = { environment, policies: valid, meshAccess: meshAccessOf(meta), target, targetService };
   const accessFor = (caller: string | undefined): Pick<AccessExplanation, 'access' | 'access_rule'> => {
-    const { allowed, rule } = accessOf(query, caller);
+    const { allowed, rule } = decideAccess(query, caller);
     return { access: allowed ? 'allow' : 'deny', access_rule: describeAccess(rule) };
   };
   if (source === peopleCaller) return { source, target, environment, ...accessFor(source), warnings };

@@ -1,11 +1,11 @@
 // Creates, changes, lists, reads and deletes secrets. Values are in base64.
 // Each operation throws `invalid_argument` for an invalid name; those that need a controller also throw as `Secrets`.
-import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Secret, Service } from '#model/core/generated.ts';
 import {
   isReplacedInPlace,
-  isUsable,
+  isServiceSecret,
   parseSecretId,
   secretCommand,
   type SecretId,
@@ -60,7 +60,7 @@ function effectOn(service: Service, { name }: SecretId): Effect {
   const uses = service.run?.secrets?.filter((use) => use.name === name) ?? [];
   const has = (mode: string): boolean => uses.some(({ on_change: onChange = 'restart' }) => onChange === mode);
   if (replicasOf(service) === 0 && service.kind !== 'job' && service.mode !== 'global') return 'later';
-  if (has('restart')) return service.kind === 'job' ? 'later' : updateOf(service).paused ? 'paused' : 'restart';
+  if (has('restart')) return service.kind === 'job' ? 'later' : updateSettingsOf(service).paused ? 'paused' : 'restart';
   if (has('signal')) return 'signal';
   return uses.some(isReplacedInPlace) ? 'file' : 'later';
 }
@@ -100,7 +100,7 @@ export async function listSecrets(context: OpContext, { stack: only }: Pick<Secr
   return found.flatMap((one) => {
     const secret = entryOf(one)?.record as Secret | undefined;
     const [current] = secret?.versions ?? [];
-    if (!secret || !current || !isUsable(secret) || (only !== undefined && secret.scope !== only)) return [];
+    if (!secret || !current || !isServiceSecret(secret) || (only !== undefined && secret.scope !== only)) return [];
     const stack = stackOfScope(secret.scope);
     return { name: secret.name, ...(stack !== undefined && { stack }), ...current, services: servicesOf(secret) };
   });

@@ -1,6 +1,6 @@
 // Stops, starts, restarts and rolls back the services of a stack. Jobs stay as they are.
 // Guarantees: checks all services before the first write. Each operation throws `not_found` for an unknown stack or service.
-import { updateOf } from '#model/apps/defaults.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -100,7 +100,7 @@ export async function* startStack(context: OpContext, part: StackPart): AsyncGen
 export async function* restartStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
   const services = yield* selectToStart(context, part);
   for (const service of services) {
-    if (updateOf(service).paused) throw pausedError(service.name);
+    if (updateSettingsOf(service).paused) throw pausedError(service.name);
     await checkGranted(context, service);
   }
   return await inOrder(services, async ({ name, stopped }) => {

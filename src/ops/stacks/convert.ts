@@ -6,7 +6,7 @@ import type { ImageVolumes } from '#compose/implied-volumes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
-import { scopeOf, secretCommand } from '#model/secrets/secrets.ts';
+import { secretScopeOf, secretCommand } from '#model/secrets/secrets.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import { checkCount } from '#ops/write/admission.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -38,7 +38,7 @@ export async function* convertRecords(
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
   // Loaded on demand: the schema of compose files is large.
-  const { checkBundle, imagesOf, isRefused } = await import('#compose/bundle.ts');
+  const { checkBundle, imagesOf, hasRefusedKey } = await import('#compose/bundle.ts');
   checkBundle(bundle);
   const built = new Map([...builtImagesOf(running), ...Object.entries(bundle.built ?? {})]);
   const input = {
@@ -51,10 +51,10 @@ export async function* convertRecords(
   checkCount(context, first.services.length + first.policies.length);
   const imageVolumes = volumesByImage(bundle, imagesOf(first), running);
   const whole = await parse(context, 'compose', bundle, { ...input, imageVolumes });
-  const placed = place && !isRefused(whole) && (yield* place(whole));
+  const placed = place && !hasRefusedKey(whole) && (yield* place(whole));
   const result = placed ? await parse(context, 'compose', bundle, { ...input, imageVolumes, ...placed }) : whole;
   for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
-  if (isRefused(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
+  if (hasRefusedKey(result)) throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
   // Other names stay: a deployer could have pinned them in the running services.
   const ids = new Map([...built].filter(([name]) => result.builds.some(({ image }) => image === name)));
   const services = result.services.map((service) => withBuiltImage(service, ids));
@@ -92,7 +92,7 @@ export async function* convertBundle(
     };
   if (secrets.length > 0) yield { type: 'warning', message: 'Before you apply the records, create their secrets:' };
   for (const { name, path = '-' } of secrets)
-    yield { type: 'warning', message: `  ${secretCommand('create', { scope: scopeOf(input.stack), name })} --from-file ${path}` };
+    yield { type: 'warning', message: `  ${secretCommand('create', { scope: secretScopeOf(input.stack), name })} --from-file ${path}` };
   if (!environment && services.length > 1)
     yield { type: 'warning', message: 'If your cluster refuses calls without a policy, add --environment ENV to print policies too' };
   const documents = [...services.map(serviceDocument), ...policies.map((record) => documentOf('policy', { record, modRevision: 0 }))];

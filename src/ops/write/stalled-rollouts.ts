@@ -1,7 +1,7 @@
 // Adds notes to the output of apply about rollouts that do not continue by themselves: paused, failed or rolled back.
 // Guarantees: reads statuses once, and only if a service does not change.
 import type { Change } from './change.ts';
-import { updateOf } from '#model/apps/defaults.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Service, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -11,7 +11,7 @@ import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 /** Adds notes to the changes. */
 export async function noteStalledRollouts(context: OpContext, changes: readonly Change[]): Promise<void> {
   const services = changes.filter(({ manifest }) => manifest.kind === 'service');
-  const isPaused = ({ record }: Change): boolean => updateOf(record as Service).paused;
+  const isPaused = ({ record }: Change): boolean => updateSettingsOf(record as Service).paused;
   for (const change of services) {
     if (change.verdict === 'update' && isPaused(change)) change.notes.push(`its rollout is paused; to resume it: ${resume(change)}`);
   }

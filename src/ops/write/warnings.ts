@@ -24,7 +24,7 @@ import { duplicateInstancesWarning } from '#plan/nodes/disconnect.ts';
 import { missingModuleDriver } from '#plan/placement/filters.ts';
 import { describeConflict, settleRoutes } from '#plan/ingress/cluster/ingress.ts';
 import { settleStreams, streamClaims } from '#plan/ingress/cluster/streams.ts';
-import { type AccessQuery, accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { type AccessQuery, decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import { leftByUpdate } from '#plan/volumes/left-behind.ts';
@@ -154,7 +154,7 @@ function remarkRefused(
   for (const { service: target } of upstreams) {
     if (mayBeHidden(context, known, target)) continue;
     const targetService = known?.get(target);
-    const { allowed, rule } = accessOf({ ...query, target, targetService: targetService && targetSpecOf(targetService) }, name);
+    const { allowed, rule } = decideAccess({ ...query, target, targetService: targetService && targetSpecOf(targetService) }, name);
     if (allowed || targetService?.mesh_mode === 'none') continue;
     change.notes.push(
       `$.upstreams: ${target} refuses calls of ${name}, by ${describeAccess(rule)}; to allow them, apply an MTLSPolicy with access: allow`,
@@ -165,7 +165,7 @@ function remarkRefused(
 /** Adds a note if a target refuses its callers only because they use no certificates. */
 function remarkAnonymous({ notes }: Change, query: Omit<PolicyQuery, 'source'>): void {
   const { speaks, rule } = resolvePolicy({ ...query, source: anyService });
-  const access = accessOf(query, undefined);
+  const access = decideAccess(query, undefined);
   if (query.target === anyService || speaks === 'mtls' || access.allowed) return;
   notes.push(
     `${describeRule(rule)} lets callers of ${query.target} use ${speaks}, which does not identify them: all are refused by ${describeAccess(access.rule)}`,

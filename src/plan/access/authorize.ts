@@ -113,7 +113,7 @@ function lackOf(person: Person, needed: PersonRole, stack?: string): string | un
 }
 
 /** Returns the scope of the stacks in which the user has at least this role. */
-export function scopeOf(person: Person, role: PersonRole, { owners }: AccessFacts): StackScope {
+export function stackScopeOf(person: Person, role: PersonRole, { owners }: AccessFacts): StackScope {
   return new StackScope(stacksWith(person, role), owners);
 }
 
@@ -134,7 +134,7 @@ function mayRead(person: Person, { key, value }: { key: string; value?: string |
   if (!parsed) return key === leaderKey(clusterId);
   let fields: Record<string, unknown> | undefined;
   const shown = { ids: parsed.ids, reader: person.name, fields: () => (fields ??= fieldsIn(value)) };
-  return rule?.isSeen?.(scopeOf(person, 'viewer', facts), shown) ?? false;
+  return rule?.isSeen?.(stackScopeOf(person, 'viewer', facts), shown) ?? false;
 }
 
 function fieldsIn(value: string | undefined): Record<string, unknown> | undefined {
@@ -158,7 +158,7 @@ export function redactionOf(person: Person, key: string, facts: AccessFacts): ((
   if (!rule?.redact) return undefined;
   return (value) => {
     const record = recordIn(facts.clusterId, key, value);
-    const redacted = record && rule.redact?.(scopeOf(person, 'viewer', facts), record);
+    const redacted = record && rule.redact?.(stackScopeOf(person, 'viewer', facts), record);
     return redacted === record && record ? value : redacted ? encodeRecord(redacted) : '';
   };
 }
@@ -181,7 +181,7 @@ function writeRefusal(person: Person, { after, before, key }: Request & { type: 
   const [previous, next] = [before, after].map((value) => recordIn(clusterId, key, value));
   if (after !== undefined && !next) return 'it is invalid';
   if (before !== undefined && !previous && parsed.kind === 'policy') return 'the stored record is invalid';
-  return rule.changeRefusal(scopeOf(person, role, facts), next, previous);
+  return rule.changeRefusal(stackScopeOf(person, role, facts), next, previous);
 }
 
 function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): string | undefined {
@@ -190,7 +190,7 @@ function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): stri
   if (call.stack !== undefined) return lackOf(person, role, call.stack);
   const lack = lackOf(person, role);
   if (lack === undefined || stacksWith(person, role).length === 0) return lack;
-  const scope = scopeOf(person, role, facts);
+  const scope = stackScopeOf(person, role, facts);
   if (volume !== undefined)
     return scope.hasVolume(volume) ? undefined : `the volume ${volume} is outside the stacks in which you are ${role}`;
   if (service === undefined) return isFiltered ? undefined : lack;

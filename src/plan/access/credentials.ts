@@ -57,7 +57,7 @@ export function holderOfCertificate(client: ClientCertificate, type: 'certificat
 }
 
 /** Returns the user and the roles of a credential. A link works only once, so its session does not depend on it. */
-export function holderOf({ expires_at, groups, id, roles, root_expires_at, sources, type, user }: Credential): Holder {
+export function holderOfCredential({ expires_at, groups, id, roles, root_expires_at, sources, type, user }: Credential): Holder {
   const end = type === 'token' ? expires_at : root_expires_at;
   const own = type === 'link' ? [] : [`${type}/${id}`];
   return { user, roles, sources: [...sources, ...own], ...(groups && { groups }), ...(end !== undefined && { root_expires_at: end }) };

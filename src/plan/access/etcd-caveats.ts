@@ -104,7 +104,7 @@ export const unavoidable: ReadonlySet<string> = new Set(always.map(({ id }) => i
 /** Returns the limits of this store, most severe first. */
 export function storeLimits({ version, peerUrls }: StoreFacts): StoreLimit[] {
   if (isEmbedded({ peerUrls })) return always.filter(({ id }) => !ofEtcdOnly.has(id));
-  const found = flaws.filter(({ mended }) => !isMended(version, mended));
+  const found = flaws.filter(({ mended }) => !hasFix(version, mended));
   const upgrade = `Upgrade etcd ${version} to 3.5.36, 3.6.14, 3.7.1 or later`;
   const open = peerUrls.length > 1 && peerUrls.some((url) => url.startsWith('http:'));
   return [...found.map(({ id, message }) => ({ id, message, next: upgrade })), ...(open ? [openPeers] : []), ...always];
@@ -117,7 +117,7 @@ const openPeers: StoreLimit = {
 };
 
 /** Checks whether an etcd version has the fix for a flaw. An unreadable version is not etcd's, and counts as fixed. */
-function isMended(version: string, mended: Flaw['mended']): boolean {
+function hasFix(version: string, mended: Flaw['mended']): boolean {
   const [, major, minor, patch] = /^v?(\d+)\.(\d+)\.(\d+)/.exec(version) ?? [];
   if (major === undefined) return true;
   const first = mended[`${major}.${minor}`];

@@ -122,7 +122,7 @@ export function loadOf({ backup = {}, run }: OrderApp, kind: DatabaseKind | unde
 type AppFields = Pick<Assignment, 'image_digest' | 'resources' | 'revision' | 'run' | 'service' | 'slot' | 'stack'>;
 
 /** Returns the app of an order, from an assignment or a similar record. `backup`: the commands as a user wrote them. */
-export function appOf(from: AppFields & Pick<OrderApp, 'backup'>): OrderApp {
+export function orderAppOf(from: AppFields & Pick<OrderApp, 'backup'>): OrderApp {
   const { backup, image_digest, resources, revision, run = {}, service, slot = 0, stack } = from;
   const { after, before, dump, load } = backup ?? {};
   const commands = backup && { after, before, dump, load };

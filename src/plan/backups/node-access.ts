@@ -6,7 +6,7 @@ import type { VolumeOrder } from '#model/core/generated.ts';
  * Decides how a node's request to a repository is handled. `ignore`: it succeeds without an effect, because a node's lock could block all
  * later backups, and the planner already orders them.
  */
-export function accessOf(task: VolumeOrder['task'], method: string, path: string): 'read' | 'add' | 'ignore' | 'refuse' {
+export function repositoryAccessOf(task: VolumeOrder['task'], method: string, path: string): 'read' | 'add' | 'ignore' | 'refuse' {
   const [isValid, folder, name] = /^\/(?:config|(data|index|keys|locks|snapshots)\/([0-9a-f]{64})?)$/.exec(path) ?? [];
   if (!isValid) return 'refuse';
   if (method === 'GET' || (method === 'HEAD' && !path.endsWith('/'))) return 'read';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Run } from '#model/core/generated.ts';
-import { appOf, loadOf } from './dumps.ts';
+import { orderAppOf, loadOf } from './dumps.ts';
 import { kindOfImage } from '#plan/volumes/databases.ts';
-import { appSpecOf, besideApp, configuredFilesOf, forLoad, loadedFilesOf, snapshotPathOf } from './one-shots.ts';
+import { appSpecOf, specBesideApp, configuredFilesOf, specForLoad, loadedFilesOf, snapshotPathOf } from './one-shots.ts';
 
 function parts(run: Run) {
-  const app = appOf({ service: 'db', run });
+  const app = orderAppOf({ service: 'db', run });
   const spec = appSpecOf(app, { clusterId: 'c', nodeId: 'n', orderId: 'o', secretsDirectory: '/run/x' });
   return { app, spec, described: { volumes: spec.volumes, command: ['entrypoint', 'server'] } };
 }
@@ -27,9 +27,9 @@ test('only official images are known by their name, in any registry', () => {
 
 test('an own dump does not get the default load, whose format may differ', () => {
   const run = { image: 'postgres' };
-  assert.equal(loadOf(appOf({ service: 'db', run, backup: { dump: ['pg_dump', '-Fc'] } }), 'postgres', true), undefined);
+  assert.equal(loadOf(orderAppOf({ service: 'db', run, backup: { dump: ['pg_dump', '-Fc'] } }), 'postgres', true), undefined);
   const load = loadOf(
-    appOf({ service: 'db', run, backup: { dump: ['pg_dump', '-Fc'], load: ['pg_restore', "-d it's"] } }),
+    orderAppOf({ service: 'db', run, backup: { dump: ['pg_dump', '-Fc'], load: ['pg_restore', "-d it's"] } }),
     'postgres',
     true,
   );
@@ -40,7 +40,7 @@ test("a hook of a privileged app has the app's network and volumes, and no other
   const access: Run = { privileged: true, pid: 'host', ipc: 'host', devices: [{ source: '/dev/sda' }], publish: [{ port: 80 }] };
   const sandbox: Run['sandbox'] = { strict: true, cap_add: ['SYS_ADMIN', 'CHOWN'], unconfined: ['seccomp'] };
   const { app, described, spec } = parts({ image: 'app', volumes, sandbox, ...access });
-  const hook = besideApp(spec, { command: ['flush'] }, app, described, { id: 'abc', labels: spec.labels, state: 'running' });
+  const hook = specBesideApp(spec, { command: ['flush'] }, app, described, { id: 'abc', labels: spec.labels, state: 'running' });
   assert.deepEqual(hook.container, { network: 'none', attached: true, join: { service: 'db', network: true } });
   assert.deepEqual(
     [hook.joined, hook.sandbox.capAdd, hook.sandbox.unconfined, hook.publications],
@@ -51,7 +51,7 @@ test("a hook of a privileged app has the app's network and volumes, and no other
 
 test('a load has no network and no init scripts, and writes only to scratch volumes', () => {
   const { app, described, spec } = parts({ image: 'postgres', volumes, network: 'host' });
-  const load = forLoad(spec, loadOf(app, 'postgres', false) ?? assert.fail(), described, new Map([['data', 'scratch']]));
+  const load = specForLoad(spec, loadOf(app, 'postgres', false) ?? assert.fail(), described, new Map([['data', 'scratch']]));
   assert.deepEqual(load.volumes.map(({ readOnly, source }) => `${source} ${readOnly}`).sort(), ['/etc/db.conf true', 'scratch false']);
   assert.deepEqual([load.container?.network, load.joined, load.args], ['none', undefined, ['entrypoint', 'server']]);
 });

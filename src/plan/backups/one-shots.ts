@@ -77,7 +77,7 @@ export function withDump(spec: UnitSpec, source: string, readOnly: boolean): Uni
 }
 
 /** Returns the spec of a container that runs a dump or a hook. `unit`: the running app, whose network it joins. */
-export function besideApp(spec: UnitSpec, work: Work, app: OrderApp, described: Described, unit: Unit | undefined): UnitSpec {
+export function specBesideApp(spec: UnitSpec, work: Work, app: OrderApp, described: Described, unit: Unit | undefined): UnitSpec {
   const alone = withWork(spec, work, described, described.volumes);
   if (!unit) return alone;
   const join = { service: app.service, network: true };
@@ -91,7 +91,7 @@ export function besideApp(spec: UnitSpec, work: Work, app: OrderApp, described: 
 }
 
 /** Returns the spec of a container that loads a dump. `scratch`: maps the source of a volume to the volume that replaces it. */
-export function forLoad(spec: UnitSpec, work: Work, described: Described, scratch: ReadonlyMap<string, string>): UnitSpec {
+export function specForLoad(spec: UnitSpec, work: Work, described: Described, scratch: ReadonlyMap<string, string>): UnitSpec {
   const volumes = described.volumes.flatMap((volume) => {
     const { content: _content, isExternal: _external, ...plain } = volume;
     const source = scratch.get(volume.source);

@@ -31,7 +31,7 @@ export function planBackups(context: PlanContext): void {
   const { tables } = context.snapshot;
   // An invalid target may be the default one.
   const isKnown = tables.meta?.record.uid !== undefined && ![...tables.invalid.values()].some(({ kind }) => kind === 'backup-target');
-  const subjects = subjectsOf(context);
+  const subjects = slotsToBackUp(context);
   const busy = new Set<string>();
   for (const entry of entriesOf(tables.backups).sort(byKey)) {
     const { record } = entry;
@@ -56,7 +56,7 @@ export function planBackups(context: PlanContext): void {
 }
 
 /** Returns the slots with data whose service has a schedule, backups or requests, by the key of their backups. */
-function subjectsOf(context: PlanContext): Map<string, Subject> {
+function slotsToBackUp(context: PlanContext): Map<string, Subject> {
   const { tables } = context.snapshot;
   const subjects = new Map<string, Subject>();
   const names = [...tables.volumes.keys()].filter(

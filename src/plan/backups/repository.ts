@@ -1,11 +1,11 @@
 // Names the restic repository of a slot. Pure.
 // Guarantees: no person chooses its path, and no two clusters, stacks or slots have the same one.
 import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
-import { scopeOf } from '#model/secrets/secrets.ts';
+import { secretScopeOf } from '#model/secrets/secrets.ts';
 
 /** Returns the path of a slot's repository. It is computed once, and then kept in the slot's record. */
 export function repositoryPathOf(meta: ClusterMeta, { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>): string {
-  return `${folderOf(meta)}/${scopeOf(stack)}/${service}/${slot}`;
+  return `${folderOf(meta)}/${secretScopeOf(stack)}/${service}/${slot}`;
 }
 
 /** Returns the name that keeps a cluster apart from others in a target. */

@@ -13,7 +13,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { grantWait, startWait } from '#plan/apps/services/grants.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
-import { appOf, type OrderApp } from './dumps.ts';
+import { orderAppOf, type OrderApp } from './dumps.ts';
 import { kindOfImage } from '#plan/volumes/databases.ts';
 import { coverageOf, type EffectiveBackup, type SettingsTables } from './settings.ts';
 
@@ -107,7 +107,12 @@ export function approachOf(context: PlanContext, subject: Subject, task: 'backup
   const isUsable = needsApp ? state === 'ready' : state !== 'starting';
   if (task === 'backup' && (!isUsable || assignment.desired !== 'running'))
     return { problem: 'its instance is not ready', isPassing: true };
-  return { app: appOf(assignment), content: isDump ? 'dump' : 'files', stops: settings.stops && !isDump, revision: assignment.revision };
+  return {
+    app: orderAppOf(assignment),
+    content: isDump ? 'dump' : 'files',
+    stops: settings.stops && !isDump,
+    revision: assignment.revision,
+  };
 }
 
 /** Plans the backup of a slot without a running instance: its files are consistent, and need neither a dump nor hooks. */
@@ -120,7 +125,7 @@ function withoutInstance(context: PlanContext, { service, settings, volume }: Su
   const { image_digest: imageDigest, revision, spec } = known;
   const wait = startWait(context, { service, revision, spec, imageDigest });
   if (wait) return { problem: wait.message };
-  const app = appOf({
+  const app = orderAppOf({
     service: name,
     slot,
     revision,

@@ -48,7 +48,10 @@ export function storageOf({ hostKey, location: given, region }: NewStorage): Bac
 const withoutCipher = 'b3BlbnNzaC1rZXktdjEAAAAABG5vbmU';
 
 /** Returns the access keys of a new backup target. Throws `invalid_argument` if they are missing or malformed. */
-export function keysOf(type: BackupStorage['type'], { accessKeyId = '', privateKey = '', secretAccessKey = '' }: NewStorage): TargetKeys {
+export function parseTargetKeys(
+  type: BackupStorage['type'],
+  { accessKeyId = '', privateKey = '', secretAccessKey = '' }: NewStorage,
+): TargetKeys {
   if (type === 'directory') return {};
   if (type === 's3') {
     if ([accessKeyId, secretAccessKey].every((key) => /^[!-~]{1,1024}$/.test(key)))

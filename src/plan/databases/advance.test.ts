@@ -7,8 +7,8 @@ import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { explain } from '#plan/explain/why/why.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
-import { jobNameOf, jobOf, newServer, type Server, serverOf, withDatabases } from './records.ts';
-import { planUpgrade } from './upgrade.ts';
+import { jobNameOf, databaseJobOf, newServer, type Server, serverOf, withDatabases } from './records.ts';
+import { planDatabaseUpgrade } from './upgrade.ts';
 
 const versionOf = (digit: number): string => String(digit).repeat(16);
 const serviceIn = (cluster: ModelCluster, name: string): Service => cluster.tables.services.get(name)?.record ?? assert.fail(name);
@@ -42,7 +42,7 @@ function clusterWithServer(): ModelCluster {
 function requestUpgrade(cluster: ModelCluster, image = 'postgres:18'): void {
   const from = serverIn(cluster);
   const to = serverOf({ ...from.service, run: { ...from.service.run, image } }) ?? assert.fail();
-  const { dump, load } = planUpgrade(from, to, { id: 'abcdef', node: 'a' }) ?? assert.fail();
+  const { dump, load } = planDatabaseUpgrade(from, to, { id: 'abcdef', node: 'a' }) ?? assert.fail();
   for (const job of [dump, load]) cluster.put('service', job);
   request(cluster, { upgrade: { image } });
 }
@@ -144,7 +144,7 @@ function clusterWithApps(apps: Service[], grants = false): ModelCluster {
   const cluster = clusterWithServer();
   putSecret(cluster, logins, 1, 4, 2);
   putSecret(cluster, url, 1, 3);
-  putService(cluster, jobOf(serverIn(cluster), database));
+  putService(cluster, databaseJobOf(serverIn(cluster), database));
   cluster.put('job-run', { service: job, run_id: 'first', trigger: 'operator', created_at: timestamp(cluster.nowMs) }, job, 'first');
   for (const app of apps) {
     putService(cluster, withDatabases({ ...app, databases: [{ ...database, env: 'URL' }] }));

@@ -3,7 +3,7 @@
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import type { Backup, Service } from '#model/core/generated.ts';
 import { commandOf, runsDatabase } from '#plan/volumes/databases.ts';
-import { type Database, databasesOn, requestsOf, sqlNameOf, usersOf } from './records.ts';
+import { type Database, databasesOn, requestedDatabasesOf, sqlNameOf, consumersOfDatabase } from './records.ts';
 import { marker } from '#model/databases/marker.ts';
 
 /** Why a change of a service is unsafe, and what to do instead. */
@@ -31,7 +31,7 @@ export function scalesServer(before: Service | undefined, after: Service): boole
 
 function consumersOf(server: Service, services: readonly Service[]): string[] {
   const asking = services.filter((one) => one.databases?.some((request) => request.server === server.name));
-  const withUrl = databasesOn(server, services).flatMap((database) => usersOf(database, services));
+  const withUrl = databasesOn(server, services).flatMap((database) => consumersOfDatabase(database, services));
   return [...new Set([...asking, ...withUrl].map(({ name }) => name))].toSorted();
 }
 
@@ -81,10 +81,11 @@ export function scaleWarning({ name, run }: Service, backups: readonly Backup[])
 }
 
 const asksFor = (app: Service, { name, server, stack }: Database): boolean =>
-  requestsOf(app).some((one) => one.server === server && one.stack === stack && one.name === name);
+  requestedDatabasesOf(app).some((one) => one.server === server && one.stack === stack && one.name === name);
 
 /** Returns the databases whose name follows that of the service. */
-const unnamedOf = (app: Service): Database[] => requestsOf({ ...app, databases: (app.databases ?? []).filter(({ name }) => !name) });
+const unnamedOf = (app: Service): Database[] =>
+  requestedDatabasesOf({ ...app, databases: (app.databases ?? []).filter(({ name }) => !name) });
 
 /**
  * Finds the services of a stack that get a new database without naming it, although they may be renamed. That is a refusal if the same
@@ -98,7 +99,9 @@ export function checkRenames(stored: readonly Service[], desired: readonly Servi
       const existing = (server ? databasesOn(server, stored) : []).filter(({ stack }) => stack === app.stack);
       if (existing.some(({ name }) => name === request.name)) continue;
       const left = existing.filter((one) => isLeft(one, stored, desired));
-      const unused = existing.filter((one) => usersOf(one, stored).length === 0 && !desired.some((other) => asksFor(other, one)));
+      const unused = existing.filter(
+        (one) => consumersOfDatabase(one, stored).length === 0 && !desired.some((other) => asksFor(other, one)),
+      );
       const previous = left.length > 0 ? left : unused;
       if (previous.length === 0) continue;
       const service = app.name;

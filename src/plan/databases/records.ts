@@ -4,7 +4,7 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Resources, SecretUse, Service } from '#model/core/generated.ts';
 import { marker } from '#model/databases/marker.ts';
-import { scopeOf, type SecretId, secretKey } from '#model/secrets/secrets.ts';
+import { secretScopeOf, type SecretId, secretKey } from '#model/secrets/secrets.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
 import { type Engine, loginsFile, parseImage } from './engines.ts';
@@ -60,16 +60,16 @@ export function databasesOn(server: Service, services: Iterable<Service>): Datab
   return [...services].flatMap((job) => {
     const [of, scope = '', name = ''] = job.metadata?.[marker]?.split('/') ?? [];
     if (of !== server.name || job.stack !== server.stack) return [];
-    const database = { server: of, ...(scope !== scopeOf(undefined) && { stack: scope }), name };
+    const database = { server: of, ...(scope !== secretScopeOf(undefined) && { stack: scope }), name };
     return job.name === jobNameOf(database) && /^[a-z0-9-]+$/.test(name) && /^(_|[a-z0-9-]+)$/.test(scope) ? [database] : [];
   });
 }
 
 const shortNameOf = ({ name, stack }: Pick<Service, 'name' | 'stack'>): string => name.slice(stack === undefined ? 0 : stack.length + 1);
-const idOf = ({ name, server, stack }: Database): string => `${server}/${scopeOf(stack)}/${name}`;
+const idOf = ({ name, server, stack }: Database): string => `${server}/${secretScopeOf(stack)}/${name}`;
 
 /** Returns the databases that an app asks for. */
-export function requestsOf(app: Service): (Database & { env: string })[] {
+export function requestedDatabasesOf(app: Service): (Database & { env: string })[] {
   return (app.databases ?? []).map(({ env, name = shortNameOf(app), server }) => ({ server, stack: app.stack, name, env }));
 }
 
@@ -88,22 +88,22 @@ export function jobNameOf(database: Database): string {
 export const longestServerName = 40;
 
 export function adminSecretOf({ name, stack }: Pick<Service, 'name' | 'stack'>): SecretId {
-  return { scope: scopeOf(stack), name: `database.${name}.admin` };
+  return { scope: secretScopeOf(stack), name: `database.${name}.admin` };
 }
 
 /** Returns the id of the secret with the original passwords, in the server's stack. Omit `database` for a server that has only one. */
 export function loginsSecretOf({ engine, service }: Pick<Server, 'engine' | 'service'>, database?: Database): SecretId {
   const part = database && !engine.isSingle ? `.${sqlNameOf(database)}` : '';
-  return { scope: scopeOf(service.stack), name: `database.${service.name}${part}.logins` };
+  return { scope: secretScopeOf(service.stack), name: `database.${service.name}${part}.logins` };
 }
 
 /** Returns the id of the secret with a database's URL, in the apps' stack. It is never read back: their deployer can change it. */
 export function urlSecretOf({ name, server, stack }: Database): SecretId {
-  return { scope: scopeOf(stack), name: `database.${server}.${name}.url` };
+  return { scope: secretScopeOf(stack), name: `database.${server}.${name}.url` };
 }
 
 /** Returns the services and jobs that get the URL of a database. */
-export function usersOf(database: Database, services: readonly Service[]): Service[] {
+export function consumersOfDatabase(database: Database, services: readonly Service[]): Service[] {
   return services.filter((one) => secretsOf(one).some((used) => secretKey(used) === secretKey(urlSecretOf(database))));
 }
 
@@ -157,7 +157,7 @@ export function newServer(
 }
 
 /** Returns the job that creates a database and sets its passwords. */
-export function jobOf(server: Server, database: Database): Service {
+export function databaseJobOf(server: Server, database: Database): Service {
   const { engine, image, service } = server;
   return {
     name: jobNameOf(database),
@@ -182,7 +182,7 @@ export function jobOf(server: Server, database: Database): Service {
 
 /** Adds the URL of each requested database to an app, and makes the app wait for the database's job. Idempotent. */
 export function withDatabases(app: Service): Service {
-  const requests = requestsOf(app);
+  const requests = requestedDatabasesOf(app);
   if (requests.length === 0 || !app.run) return app;
   // A rollback must keep the current password, so its version is not part of the revision.
   const uses = requests.map((one): SecretUse => ({ name: urlSecretOf(one).name, env: one.env, on_change: 'none' }));

@@ -2,7 +2,7 @@
 // Guarantees: the server accepts the previous password until no instance has it. A grant is renewed only for a version that an operator has
 // written into it.
 import { count } from '#model/core/count.ts';
-import { isGlobal, replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { isGlobal, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -117,7 +117,7 @@ function writesOf(turn: Turn, entry: Entry<Service>): RecordWrite[] | string {
   if (typeof renewal === 'string') return renewal;
   if (phase !== 'switching' || !restartsForPassword(updated))
     return sameJson(updated, entry.record) ? [] : [replace(entry, updated), ...renewal];
-  if (updateOf(updated).paused) return `the rollout of ${name} is paused`;
+  if (updateSettingsOf(updated).paused) return `the rollout of ${name} is paused`;
   const grant = grants.get(name)?.record;
   const kept = grant && !grant.later_revisions ? updated : withKeptImage(updated, recordsIn(revisions.get(name)));
   return [replace(entry, { ...kept, restart: (kept.restart ?? 0) + 1 }), ...renewal];

@@ -13,7 +13,7 @@ import { hasEnded } from '#plan/jobs/run.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { type Server, serverOf } from './records.ts';
 import { marker } from '#model/databases/marker.ts';
-import { afterUpgrade, planUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
+import { afterUpgrade, planDatabaseUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
 
 /** An open upgrade with its server. */
 interface Upgrading {
@@ -53,7 +53,7 @@ export function jobsOfUpgrades({ snapshot }: PlanContext, { service, stack }: Da
 function plannedOf({ snapshot: { tables } }: PlanContext, { change, server, upgrade: { image } }: Upgrading): Upgrade | undefined {
   const to = serverOf({ ...server.service, run: { ...server.service.run, image } });
   const node = tables.volumes.get(change.service)?.get('0')?.record.node_id;
-  const planned = to && node !== undefined ? planUpgrade(server, to, { id: change.request_id, node }) : undefined;
+  const planned = to && node !== undefined ? planDatabaseUpgrade(server, to, { id: change.request_id, node }) : undefined;
   const termsOf = ({ after, kind, metadata, placement, run, stack }: Partial<Service> = {}) => [
     { after, kind, metadata, placement, stack },
     run?.image,

@@ -32,7 +32,7 @@ ${work}`;
  * Plans the jobs and the server of an upgrade; undefined if the server has no volume at its data directory. `id` makes the names unique;
  * `node` has the data.
  */
-export function planUpgrade(from: Server, to: Server, { id, node }: { id: string; node: string }): Upgrade | undefined {
+export function planDatabaseUpgrade(from: Server, to: Server, { id, node }: { id: string; node: string }): Upgrade | undefined {
   const { engine, service } = from;
   const previous = dataOf(from);
   if (!previous) return undefined;

@@ -68,7 +68,7 @@ export function planRemove(members: readonly Member[], ip: string): Member[] {
 const seriesOf = (version: string): string => version.split('.', 2).join('.');
 
 /** Lists what these versions of etcd cannot prevent, the flaws first. */
-export function limitsOf(versions: readonly string[]): StoreLimit[] {
+export function etcdLimitsOf(versions: readonly string[]): StoreLimit[] {
   const limits = versions.flatMap((version) => storeLimits({ version, peerUrls: ['https:'] }));
   const unique = [...new Map(limits.map((limit) => [limit.id, limit])).values()];
   return unique.sort((a, b) => Number(unavoidable.has(a.id)) - Number(unavoidable.has(b.id)));
@@ -81,7 +81,7 @@ export function checkVersions(added: readonly string[], running: readonly string
   if (ancient !== undefined) throw refusal(`etcd ${ancient} is too old`, advice);
   const series = [...new Set([...running, ...added].map(seriesOf))];
   if (series.length > 1) throw refusal(`the members would mix etcd ${series.join(' and ')}`, `Name etcd ${series[0]} with --etcd FILE`);
-  const flawed = added.find((version) => limitsOf([version]).some(({ id }) => !unavoidable.has(id)));
+  const flawed = added.find((version) => etcdLimitsOf([version]).some(({ id }) => !unavoidable.has(id)));
   if (flawed !== undefined && !allowOld)
     throw refusal(`etcd ${flawed} has known flaws in its permissions`, `${advice}. To accept the flaws, add --allow-old-etcd`);
 }

@@ -1,7 +1,7 @@
 // e2e/machines/firewall.real.test.ts tests the rules with ufw and packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planUfw, sourcesOf, type UfwFacts } from './ufw.ts';
+import { planUfw, sourceAddressesOf, type UfwFacts } from './ufw.ts';
 
 const controller = { api: ['https://10.0.0.1:8443'], endpoints: ['https://10.0.0.1:2379'], node_addresses: ['10.0.0.1', '10.0.0.2'] };
 const worker: UfwFacts = { meta: {}, node: {}, controllers: [controller], apiPort: 9102, hasStore: false, isTrusted: true };
@@ -56,6 +56,6 @@ test('networks are spelled as ufw prints them, and a mesh needs one rule', () =>
 });
 
 test('an address that a machine only states is not admitted', () => {
-  assert.deepEqual(sourcesOf({ node_id: 'a', ip: '203.0.113.9', joined_from: '10.0.0.3' }), ['10.0.0.3']);
-  assert.deepEqual(sourcesOf({ node_id: 'a', ip: '10.0.0.3', source_ip: '10.0.0.4' }), ['10.0.0.3', '10.0.0.4']);
+  assert.deepEqual(sourceAddressesOf({ node_id: 'a', ip: '203.0.113.9', joined_from: '10.0.0.3' }), ['10.0.0.3']);
+  assert.deepEqual(sourceAddressesOf({ node_id: 'a', ip: '10.0.0.3', source_ip: '10.0.0.4' }), ['10.0.0.3', '10.0.0.4']);
 });

@@ -17,7 +17,7 @@ export function ownUfwRules(added: string): string[] {
 }
 
 /** Returns the addresses from which a node connects. Until a controller has verified `ip`, it may be that of any machine. */
-export function sourcesOf({ ip, joined_from: caller = ip, source_ip: source = caller }: Node): string[] {
+export function sourceAddressesOf({ ip, joined_from: caller = ip, source_ip: source = caller }: Node): string[] {
   return [...new Set([caller, source])];
 }
 

@@ -3,7 +3,7 @@ import { installPorts } from '#model/install/installation.ts';
 import { wireguardPort } from '#model/network/wireguard.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { type Subnet, subnetText } from '#plan/core/subnet.ts';
-import { othersOf, type WireguardState } from '#plan/network/wireguard/interface.ts';
+import { otherPeersOf, type WireguardState } from '#plan/network/wireguard/interface.ts';
 import { failure, warning } from './machine.ts';
 import { networkIn } from './ranges.ts';
 
@@ -43,7 +43,9 @@ export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subn
 
 /** Warns if a new member of the store reaches other nodes only through another member: those paths fail with that member. */
 export function memberTroubles(state: WireguardState | undefined): Trouble[] {
-  const relayed = (state ? othersOf(state) : []).filter(({ public_key: key, type }) => type === 'node' && state?.seen[key] === undefined);
+  const relayed = (state ? otherPeersOf(state) : []).filter(
+    ({ public_key: key, type }) => type === 'node' && state?.seen[key] === undefined,
+  );
   if (relayed.length === 0) return [];
   const names = relayed.map(({ name }) => name).join(', ');
   return [warning(`it has no direct path to ${names}, and loses them with another member`, `let them dial its UDP port ${wireguardPort}`)];

@@ -1,7 +1,7 @@
 // The running attempt of a task: finds its state, then acts on it.
 // Guarantees: an attempt has ended if its agent reports `gone`, or if its node is failed and the store confirms that the node's agent is
 // still absent. One transaction records the end and deletes the instance, so that no end is lost or counted twice.
-import { jobOf } from '#model/jobs/defaults.ts';
+import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { type ReasonFields, reasonFields, reasonFieldsOf, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
@@ -167,7 +167,7 @@ function whyEnded({ exitCode, isStopped, reason }: End, noted: ReasonFields): Re
 
 /** Makes a failed task pending again if it has retries left and its run continues. */
 function retry({ pass, run }: Step, task: Task): void {
-  const { retries } = jobOf(pass.service);
+  const { retries } = jobSettingsOf(pass.service);
   if (run.ending !== undefined) task.state = 'stopped';
   else if (task.attempts > retries) task.state = 'failed';
   else {

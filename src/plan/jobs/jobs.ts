@@ -1,7 +1,7 @@
 // Plans all runs of a job: run.ts plans a single run, schedule.ts when a run starts by schedule.
 // Guarantees: an instance without an active run ends; the job's `keep` limits how many ended runs stay; a broken run
 // stays as it is, with its instances.
-import { jobOf } from '#model/jobs/defaults.ts';
+import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
@@ -95,7 +95,7 @@ function endOthers({ context, parts, owned, service }: JobPass): void {
 /** Deletes the oldest ended runs. Their output is then deleted with the other obsolete reports. */
 function prune(context: PlanContext, service: Service, runs: readonly Entry<JobRun>[]): void {
   const ended = runs.filter(({ record }) => hasEnded(record));
-  const spare = ended.slice(0, Math.max(0, ended.length - jobOf(service).keep));
+  const spare = ended.slice(0, Math.max(0, ended.length - jobSettingsOf(service).keep));
   for (const run of spare) forgetRun(context, run, 'only the newest runs are kept (job.keep)');
 }
 

@@ -1,7 +1,7 @@
 // One run of a job: starts its tasks, retries failed ones, and ends when all tasks have ended.
 // Guarantees: each pass over a run is one transaction. The reason for an early end is recorded before any task stops, so that a clock
 // change can't reverse the decision. An ended run never changes.
-import { jobOf } from '#model/jobs/defaults.ts';
+import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun } from '#model/core/generated.ts';
@@ -47,7 +47,7 @@ export function advanceRun(pass: JobPass, entry: Entry<JobRun>): void {
 
 /** Returns the deadline of a run that has not begun. It counts from the first pass, so that it also ends a waiting run. */
 function deadlineOf({ pass, run }: Step): string | undefined {
-  const { deadline_s: deadlineS } = jobOf(pass.service);
+  const { deadline_s: deadlineS } = jobSettingsOf(pass.service);
   return run.revision === undefined && deadlineS !== undefined ? timestamp(pass.context.snapshot.nowMs + 1000 * deadlineS) : undefined;
 }
 
@@ -75,7 +75,7 @@ function begin(step: Step): void {
     step.writes.push({ key, record: { service: service.name, revision, number, created_at, ...image, spec }, expect: 0 });
   }
   run.revision = revision;
-  step.tasks = Array.from({ length: jobOf(service).parallelism }, (_, index): Task => ({ index, state: 'pending', attempts: 0 }));
+  step.tasks = Array.from({ length: jobSettingsOf(service).parallelism }, (_, index): Task => ({ index, state: 'pending', attempts: 0 }));
 }
 
 function waitsForRun({ entry, pass }: Step): Explained | undefined {

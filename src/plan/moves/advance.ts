@@ -1,7 +1,7 @@
 // Advances one move: preparing, copying, stopping, finishing, the switch, starting. Pure.
 // Guarantees: the last pass begins only after all users of the data have ended. One transaction switches all volume records, and only if
 // both agents are done and still no user runs. Before that, any failure leaves the data where it was, and ends the hold.
-import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Move, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -17,7 +17,7 @@ import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
 import { withNewCopies } from '#plan/volumes/copies.ts';
-import { type Group, groupOf, obstacleOf } from './group.ts';
+import { type Group, groupOfSlot, obstacleOf } from './group.ts';
 import {
   concerns,
   explainMove,
@@ -70,7 +70,7 @@ function transfer(step: Step): Move {
   const { tables } = context.snapshot;
   const cancelled = whyCancelled(step);
   if (cancelled !== undefined) return end(step, 'cancelled', cancelled);
-  const group = groupOf(tables, move, move.from ?? '');
+  const group = groupOfSlot(tables, move, move.from ?? '');
   if (!group) return end(step, 'failed', `no record says that ${slotName(move)} has data on node ${move.from}`);
   const phase = move.phase ?? 'pending';
   // A drain starts another move with all volumes.
@@ -149,7 +149,7 @@ function whyNotStopped({ context, move, others }: Step, group: Group): string | 
   for (const name of new Set(group.slots.map(({ service }) => service))) {
     const service = tables.services.get(name)?.record;
     if (!service) continue;
-    const { max_unavailable: most, min_ready_s: readyS } = updateOf(service);
+    const { max_unavailable: most, min_ready_s: readyS } = updateSettingsOf(service);
     const running = servicePartsOf(context, name, 1000 * readyS).instances.filter(({ isEnding }) => !isEnding);
     const own = group.slots.filter((one) => one.service === name).map(({ slot }) => slot);
     if (!running.some(({ mayServe, record }) => mayServe && own.includes(record.slot ?? -1))) continue;

@@ -91,7 +91,7 @@ function outermost(sources: readonly string[]): string[] {
 }
 
 /** Returns the group of a slot on a node; undefined unless a record says that the slot has data there. */
-export function groupOf(tables: ClusterTables, { service, slot }: SlotId, node: string): Group | undefined {
+export function groupOfSlot(tables: ClusterTables, { service, slot }: SlotId, node: string): Group | undefined {
   const record = tables.volumes.get(service)?.get(String(slot));
   return groupsOn(tables, node).find(({ records }) => record && records.includes(record));
 }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { blockBytes, firstState, isCopiedEnough, stateForPass, writeFlags } from './passes.ts';
+import { blockBytes, firstPassState, isCopiedEnough, stateForPass, writeFlags } from './passes.ts';
 
 test('a boot of either machine, a step of the clock or a lost state makes the next pass read every file', () => {
   const now = { bootedMs: 50_000, peerBoot: 'a' };
-  const saved = stateForPass(firstState(90_000, 1), 100_000, now);
+  const saved = stateForPass(firstPassState(90_000, 1), 100_000, now);
   assert.ok(saved.sinceMs > 90_000 && saved.sinceMs < 100_000);
   assert.equal(stateForPass(saved, 200_000, { ...now, bootedMs: 50_020 }), saved);
   for (const change of [{ peerBoot: 'b' }, { bootedMs: 190_000 }, { bootedMs: 45_000 }])

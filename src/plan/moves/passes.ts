@@ -29,14 +29,14 @@ export function passMark(nowMs: number): number {
 }
 
 /** Returns the state while the target is still empty. */
-export function firstState(nowMs: number, missingBytes: number): PassState {
+export function firstPassState(nowMs: number, missingBytes: number): PassState {
   return { firstMs: passMark(nowMs), sinceMs: 0, bootedMs: 0, peerBoot: '', missingBytes, found: [], linked: [] };
 }
 
 /** Returns the state for a pass that begins now. Without `saved`, the target may have files of passes that the sender has forgotten. */
 export function stateForPass(saved: PassState | undefined, nowMs: number, now: Pick<PassState, 'bootedMs' | 'peerBoot'>): PassState {
   const markMs = passMark(nowMs);
-  if (!saved) return { ...firstState(nowMs, 0), ...now, firstMs: 0 };
+  if (!saved) return { ...firstPassState(nowMs, 0), ...now, firstMs: 0 };
   if (saved.peerBoot === '') return { ...saved, ...now, firstMs: markMs, sinceMs: markMs };
   // After a power cut, a file may have its size and time, but not its content.
   if (saved.peerBoot === now.peerBoot && Math.abs(saved.bootedMs - now.bootedMs) < clockStepMs) return saved;

@@ -14,7 +14,7 @@ import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { missingCopies } from '#plan/volumes/copies.ts';
 import { isInside, type SlotId } from '#plan/volumes/holds.ts';
-import { type Group, groupOf, type Obstacle, whyTied } from './group.ts';
+import { type Group, groupOfSlot, type Obstacle, whyTied } from './group.ts';
 import { concerns, newMove, slotName } from '#plan/volumes/move-record.ts';
 import { bestTarget, targetCheck } from './target.ts';
 
@@ -72,14 +72,14 @@ export function mayStartEmpty(tables: ClusterTables, service: Service | undefine
 }
 
 /** Returns the name of a volume after a restore with `as`. */
-export function newNameOf(as: string, source: string, sources: readonly string[]): string {
+export function restoredNameOf(as: string, source: string, sources: readonly string[]): string {
   return sources.length === 1 ? as : `${as}${`/${source}`.replaceAll(/[^\w.-]+/g, '_')}`.slice(0, 255);
 }
 
 /** Returns the group that stops for a restore. Without a volume record, that is the slot alone. */
 export function groupOfRestore(tables: ClusterTables, slot: SlotId, from = ''): Group {
   const alone = [{ service: slot.service, slot: slot.slot }];
-  return groupOf(tables, slot, from) ?? { node: from, slots: alone, volumes: [], records: [], assignments: [], jobs: [] };
+  return groupOfSlot(tables, slot, from) ?? { node: from, slots: alone, volumes: [], records: [], assignments: [], jobs: [] };
 }
 
 /** Returns the move that restores a backup, or what prevents it. `others`: the moves that are under way. */
@@ -108,7 +108,7 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   const isLost = as === undefined && group.records.some(({ record }) => record.is_lost);
   const records = group.records.map(({ record }) => record);
   const wiped = as === undefined ? records.filter((one) => isWipedInside(tables, one, request)) : [];
-  const parts = partsOf(tables, request, leaves || isLost ? records : wiped);
+  const parts = restorePartsOf(tables, request, leaves || isLost ? records : wiped);
   if ('problem' in parts) return parts;
   const sources = parts.flatMap((part) => part.sources);
   const path = trigger === 'recover' ? sources.find((source) => source.startsWith('/')) : undefined;
@@ -119,7 +119,7 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
     };
   const nested = as === undefined ? whyNested(tables, request, group, sources) : undefined;
   if (nested) return nested;
-  const volumes = as === undefined ? sources : sources.map((source) => newNameOf(as, source, sources));
+  const volumes = as === undefined ? sources : sources.map((source) => restoredNameOf(as, source, sources));
   const obstacle = as === undefined ? (leaves && home ? whyTied(tables, group, true) : undefined) : takenName(tables, volumes);
   const to =
     obstacle ?? (preferred === from && from !== undefined ? from : chooseNode(context, { ...group, volumes }, preferred, others, request));
@@ -174,7 +174,7 @@ function saverOf(tables: ClusterTables, ids: readonly SlotId[], source: string, 
 }
 
 /** Returns the parts of a restore: the slot's own, and one for each of these records with volumes that no earlier part has. */
-function partsOf(tables: ClusterTables, request: RestoreRequest, records: readonly Volume[]): RestorePart[] | Obstacle {
+function restorePartsOf(tables: ClusterTables, request: RestoreRequest, records: readonly Volume[]): RestorePart[] | Obstacle {
   const parts: RestorePart[] = [];
   const ids = [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))];
   for (const id of ids) {

@@ -9,7 +9,7 @@ import { statusOfStep } from '#model/volumes/orders.ts';
 import { restoreCommand } from '#model/core/commands.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { appOf } from '#plan/backups/dumps.ts';
+import { orderAppOf } from '#plan/backups/dumps.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/subject.ts';
 import { agentAbsentGuard, replace } from '#plan/core/cluster/context.ts';
@@ -25,7 +25,7 @@ import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
 import { machineStateOf } from './recover.ts';
-import { backupOf, groupOfRestore, mayStartEmpty, newNameOf, type Restore, type RestorePart } from './restore-request.ts';
+import { backupOf, groupOfRestore, mayStartEmpty, restoredNameOf, type Restore, type RestorePart } from './restore-request.ts';
 import { nextRevisionOf, reserve } from './target.ts';
 
 /** How long the users may take to stop. */
@@ -72,7 +72,7 @@ function whyFailed({ context, move, others }: Step, restore: Restore, group: Gro
   if (restore.as !== undefined) return undefined;
   // On another node the app would start beside an empty volume. Only an operator accepts that, for a machine that is off.
   const needsAll = move.from !== undefined && move.from !== move.to && (move.trigger === 'recover' || !restore.is_source_off);
-  const lack = lackOf(orders);
+  const lack = missingVolumesText(orders);
   if (restore.needs_all && lack !== undefined) return lack;
   if (needsAll && lack !== undefined) return `${lack}, whose data is on node ${move.from}`;
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
@@ -90,7 +90,7 @@ function whyFailed({ context, move, others }: Step, restore: Restore, group: Gro
 }
 
 /** Describes which volumes the backups lack, once the agent has read them. */
-function lackOf(orders: readonly Entry<VolumeOrder>[]): string | undefined {
+function missingVolumesText(orders: readonly Entry<VolumeOrder>[]): string | undefined {
   const lacks = orders.map(({ record }) => statusOfStep(record)).flatMap((status) => (status?.state === 'done' && status.problem) || []);
   return lacks.length > 0 ? lacks.join('; ').slice(0, 1000) : undefined;
 }
@@ -130,7 +130,7 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
     !!restore.needs_all && !!service.run?.volumes?.some((one) => one.source === source && one.origin !== undefined && !one.external);
   const volumes = sources.map((source) => ({
     service: service.name,
-    ...(as === undefined ? { source } : { source: newNameOf(as, source, sources), from: source }),
+    ...(as === undefined ? { source } : { source: restoredNameOf(as, source, sources), from: source }),
     ...(as === undefined && isOfMachine(source) && !mayBeCloned(source) && move.from !== move.to && { must_be_empty: true }),
     ...(startsEmpty({ context, move }, source) && { is_excluded: true }),
     ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
@@ -148,7 +148,7 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
     step: 'prepare',
     volumes,
     repository: repositoryOf({ repository }, target),
-    app: appOf({ ...known, ...known.spec, ...ids, slot, run, ...backupCommandsOf(service) }),
+    app: orderAppOf({ ...known, ...known.spec, ...ids, slot, run, ...backupCommandsOf(service) }),
     ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
     // No node has the built images after a total loss, and no instance runs that a missing image would keep stopped.
     ...(restore.needs_all && { images: [] }),
@@ -218,7 +218,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     slot: Number(slot),
     sources: sources.filter((source) => volumes.includes(source)),
   }));
-  const problem = lackOf(orders);
+  const problem = missingVolumesText(orders);
   // A volume that the backup lacks keeps its identity: an empty mount point must not pass for it.
   const restored = restore.parts.flatMap((part) => (problem !== undefined && backupOf(tables, part)?.saved_sources) || part.sources);
   const excluded = orders.flatMap(({ record }) => record.volumes.flatMap((one) => (one.is_excluded ? one.source : [])));

@@ -10,7 +10,7 @@ import { expectedOn } from '#plan/volumes/copies.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { awaitStart, end, lastSteps, orderWrite, type Step, stopLimitsMs, switchOver, write } from './advance.ts';
-import { type Group, groupOf, obstacleOf } from './group.ts';
+import { type Group, groupOfSlot, obstacleOf } from './group.ts';
 import { concerns, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
 import { reserve, targetCheck } from './target.ts';
 import { volumesOf } from './transfer.ts';
@@ -21,7 +21,7 @@ export function advanceRevert(step: Step): Move {
   const { tables } = context.snapshot;
   if (move.phase === 'starting') return awaitStart(step);
   if (move.desired === 'cancelled') return end(step, 'cancelled', 'an operator cancelled it');
-  const group = groupOf(tables, move, move.from ?? '');
+  const group = groupOfSlot(tables, move, move.from ?? '');
   if (!group) return end(step, 'failed', `no record says that ${slotName(move)} has data on node ${move.from}`);
   const source = context.nodes.get(group.node);
   const isChosen = move.trigger === 'choose';
@@ -104,7 +104,7 @@ function isLeftOn({ records }: Pick<Group, 'records'>, node: string): boolean {
 /** Returns the live nodes that the data has left, and that report a marked copy of each volume that the slot needs. */
 export function nodesWithOldCopy({ nodes, snapshot: { tables } }: PlanContext, slot: SlotId): string[] {
   const home = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record.node_id ?? '';
-  const { records = [], volumes = [] } = groupOf(tables, slot, home) ?? {};
+  const { records = [], volumes = [] } = groupOfSlot(tables, slot, home) ?? {};
   if (volumes.length === 0 || volumes.some((source) => source.startsWith('/'))) return [];
   const live = nodes.known.filter(({ health, id }) => health === 'alive' && id !== home && isLeftOn({ records }, id));
   return live.filter(({ entry }) => volumes.every((source) => entry?.record.marked_volumes?.includes(source))).map(({ id }) => id);

@@ -4,7 +4,7 @@
 // does not restart; only this case depends on wall clocks. Services without a longer wait are not delayed.
 import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
-import { drainOf } from '#model/network/defaults.ts';
+import { drainSecondsOf } from '#model/network/defaults.ts';
 import { resolveRun, runOf } from '#model/apps/run.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -35,7 +35,7 @@ const noticeS = 30;
 /** Returns the seconds from the loss of a node until its agent, if it still works, has stopped an instance. */
 export function stoppedAfterS({ drain_s: drainS, pre_stop: preStop, run, stop_after_s: stopS = Infinity }: Assignment): number {
   const preStopS = preStop ? (preStop.timeout_s ?? 10) : 0;
-  return Math.max(stopS, noticeS) + (drainS ?? drainOf({})) + preStopS + (run ? resolveRun(run).stop_timeout_s : 0);
+  return Math.max(stopS, noticeS) + (drainS ?? drainSecondsOf({})) + preStopS + (run ? resolveRun(run).stop_timeout_s : 0);
 }
 
 /**
@@ -49,7 +49,7 @@ export function duplicateInstancesWarning(service: Service, nodeGraceS: number):
   if (stopS === undefined || !run || dataVolumes(run).length > 0) return undefined;
   const replacedS = Math.max(replaceS ?? 0, nodeGraceS);
   const preStopS = service.pre_stop ? (service.pre_stop.timeout_s ?? 10) : 0;
-  const drainS = calledProtocolOf(service) === undefined && !hasEveryPort(service) ? 0 : drainOf(service);
+  const drainS = calledProtocolOf(service) === undefined && !hasEveryPort(service) ? 0 : drainSecondsOf(service);
   const overS = stopS + drainS + preStopS + run.stop_timeout_s;
   if (overS <= replacedS) return undefined;
   const parts = [`stop_after_s ${stopS}`, `drain_s ${drainS}`, ...(preStopS > 0 ? [`pre_stop ${preStopS}`] : [])];

@@ -1,7 +1,7 @@
 // A container on the machine's network listens at the ports of its service, on all addresses.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { updateOf } from '#model/apps/defaults.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
 import { workloadOfAssignment, workloadOfService } from '#plan/grants/grants.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -29,7 +29,7 @@ test('each node runs one instance, at the ports of the service, and a new revisi
     assert.deepEqual([one.app?.port, one.app?.container_port, one.extra_ports?.[0]?.app_port], [8123, 8123, 1883]);
     assert.equal(workloadOfAssignment(one, nothingReserved).spec, workloadOfService(service, nothingReserved).spec);
   }
-  assert.equal(updateOf(service).order, 'stop-first');
+  assert.equal(updateSettingsOf(service).order, 'stop-first');
 });
 
 test('its port is in use at every address of the node, whichever service comes first', () => {

@@ -1,7 +1,7 @@
 // Placement knows the ports that containers publish.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { updateOf } from '#model/apps/defaults.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Publication, Service } from '#model/core/generated.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
@@ -33,7 +33,7 @@ test('a published port is given once on each node, and a new revision stops its 
     ['a', 'b'],
   );
   assert.match(cluster.status('web')?.blocked[0]?.message ?? '', /port 8080 free/);
-  assert.equal(updateOf(service).order, 'stop-first');
+  assert.equal(updateSettingsOf(service).order, 'stop-first');
 });
 
 test('two services share the number of a port only with different protocols or addresses', () => {

@@ -1,7 +1,7 @@
 // Limits size × instances: controllers and agents process the run spec of a service once for each of its instances. Pure.
 // Guarantees: whatever the records request, no instance starts if its service or its stack would then have more than twice its limit.
 import { backupCommandsOf } from '#model/backups/backups.ts';
-import { jobOf } from '#model/jobs/defaults.ts';
+import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, Run, Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -38,7 +38,7 @@ function instanceBytes(sized: Sized): number {
 function requestedBy(services: readonly Service[]): Usage {
   const usage = { instances: 0, bytes: 0 };
   for (const service of services.filter(({ run }) => run)) {
-    const instances = service.kind === 'job' ? jobOf(service).parallelism : Math.max(service.replicas ?? 1, 1);
+    const instances = service.kind === 'job' ? jobSettingsOf(service).parallelism : Math.max(service.replicas ?? 1, 1);
     usage.instances += instances;
     usage.bytes += instances * instanceBytes(service);
   }

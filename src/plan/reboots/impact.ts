@@ -25,7 +25,7 @@ export function stopsStore(voters: readonly Voter[], node: Node): boolean {
 }
 
 /** Returns the instances of a service that get calls. */
-export function readyOf({ instances, liveness }: ClusterTables, service: string): ServiceInstance[] {
+export function readyInstancesOf({ instances, liveness }: ClusterTables, service: string): ServiceInstance[] {
   return [...(instances.get(service)?.values() ?? [])].flatMap(({ record }) =>
     record.state === 'ready' && desiredOf(record) === 'running' && !record.job && liveness.has(record.node_id) ? record : [],
   );
@@ -34,13 +34,13 @@ export function readyOf({ instances, liveness }: ClusterTables, service: string)
 /** Returns the services that lose all their ready instances if these stop. */
 export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[]): string[] {
   return [...Map.groupBy(stopped, ({ service }) => service)].flatMap(([service, own]) => {
-    const ready = readyOf(tables, service);
+    const ready = readyInstancesOf(tables, service);
     return ready.length > 0 && ready.every(({ instance_id: id }) => own.some(({ instance }) => instance === id)) ? service : [];
   });
 }
 
 /** Returns the instances on a draining node that the controller does not move. A global one leaves only after all others. */
-export function stayingOf(tables: ClusterTables, left: readonly LeftOver[]): LeftOver[] {
+export function stayingInstancesOf(tables: ClusterTables, left: readonly LeftOver[]): LeftOver[] {
   const having = (...codes: string[]): LeftOver[] => left.filter((one) => codes.includes(whyStillOnNode(tables, one).reason));
   const held = having('bound', 'no_node', 'unmanaged');
   return held.length === 0 ? [] : [...held, ...having('leaves_last')];

@@ -9,7 +9,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { faultsOf } from '#plan/nodes/faults.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { downWithout, readyOf, rebootRefusal, type RebootStep, stayingOf } from './impact.ts';
+import { downWithout, readyInstancesOf, rebootRefusal, type RebootStep, stayingInstancesOf } from './impact.ts';
 import { isRebooting, type Reboot } from './record.ts';
 
 /** `act`: what the controller must do now. */
@@ -56,7 +56,7 @@ function begin(tables: ClusterTables, node: Node): RebootProgress {
   const refusal = rebootRefusal(tables, node);
   if (refusal) return { state: 'failed', text: refusal.explain() };
   const ready = [...tables.instances.keys()].flatMap((service) => {
-    const all = readyOf(tables, service);
+    const all = readyInstancesOf(tables, service);
     return tables.services.has(service) && all.some(({ node_id: id }) => id === node.node_id) ? [[service, all.length] as const] : [];
   });
   return { ...waiting('draining'), act: { drain: Object.fromEntries(ready) } };
@@ -66,7 +66,7 @@ function whileDraining(tables: ClusterTables, node: Node, { down: accepted, node
   if (!node.conditions?.some(({ type }) => type === 'draining')) return waiting('draining');
   if (!tables.liveness.has(id)) return waiting('waiting for its agent');
   const left = leftOnNodes(tables, new Set([id])).get(id) ?? [];
-  const staying = stayingOf(tables, left);
+  const staying = stayingInstancesOf(tables, left);
   const leaving = left.filter((one) => !staying.includes(one));
   const [first] = leaving;
   if (first)
@@ -88,7 +88,7 @@ function afterReturn(tables: ClusterTables, node: Node, { intent, ready = {} }: 
   const fault = faultsOf(node)[0]?.condition ?? node.conditions?.find(({ type }) => type === 'reboot_routes');
   if (fault) return waiting(`returned, but ${fault.message}`);
   const missing = Object.entries(ready).flatMap(([name, before]) => {
-    const [service, now] = [tables.services.get(name)?.record, readyOf(tables, name)];
+    const [service, now] = [tables.services.get(name)?.record, readyInstancesOf(tables, name)];
     if (!service) return [];
     if (isGlobal(service)) return intent === 'draining' || now.some(({ node_id: id }) => id === node.node_id) ? [] : name;
     return now.length >= Math.min(before, service.run ? replicasOf(service) : (tables.instances.get(name)?.size ?? 0)) ? [] : name;

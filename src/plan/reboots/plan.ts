@@ -16,7 +16,7 @@ import { isKnown, type Known } from '#plan/core/finding.ts';
 import { type OsFacts, rebootCauses } from './os.ts';
 import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
-import { downWithout, rebootRefusal, type RebootStep, runsOn, stayingOf, stopsStore, type Voter } from './impact.ts';
+import { downWithout, rebootRefusal, type RebootStep, runsOn, stayingInstancesOf, stopsStore, type Voter } from './impact.ts';
 import { isRebooting } from './record.ts';
 
 export interface RebootPlan {
@@ -78,7 +78,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     const bootId = (begun.includes(node) ? (reboot ?? doneStepOf(node)) : tables.liveness.get(id)?.record)?.boot_id ?? '';
     if (begun.includes(node) && reboot?.phase !== 'draining') return { node_id: id, boot_id: bootId, down: [], stops_store: false };
     const here = left.get(id) ?? [];
-    const staying = [...here.filter((one) => !canMove(context, one)), ...(isRebooting(node) ? stayingOf(tables, here) : [])];
+    const staying = [...here.filter((one) => !canMove(context, one)), ...(isRebooting(node) ? stayingInstancesOf(tables, here) : [])];
     const step = { node_id: id, boot_id: bootId, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
     warnings.push(...consequencesOf(node, step, isOwn(node)).map((text) => `while ${id} reboots, ${text}`));
     return step;

@@ -1,6 +1,6 @@
 // Decides which of the cluster's logins holds for an image. A login is the secret `registry:HOST`, which no service can name. Pure.
 // Guarantees: the login of a stack holds for no other stack, and each login only for the host and port in its name.
-import { scopeOf, type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
+import { secretScopeOf, type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import type { ChosenLogin } from '#plan/core/cluster/snapshot.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 
@@ -14,7 +14,7 @@ export interface RegistryPassword {
 
 /** Returns the id of the secret with a registry's login. Without a stack, it is the login for all services. */
 export function loginId(registry: string, stack: string | undefined): SecretId {
-  return { scope: scopeOf(stack), name: prefix + registry };
+  return { scope: secretScopeOf(stack), name: prefix + registry };
 }
 
 /** Returns the registry and the stack of a login; undefined for any other secret. */

@@ -5,7 +5,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Service } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { withRunSpec } from '#model/apps/run-specs.ts';
-import { scopeOf, type SecretId } from '#model/secrets/secrets.ts';
+import { secretScopeOf, type SecretId } from '#model/secrets/secrets.ts';
 import { routeSecretsOf, secretsOf } from './used.ts';
 
 /** The kinds that `usersIn` reads, in the order that it needs. A revision counts because a rollback can restore it. */
@@ -46,7 +46,7 @@ export function usersIn(
     for (const spec of beside) if (!parsedSpecs.has(spec.key)) parsedSpecs.set(spec.key, parseEntry(clusterId, spec));
     const own = parseEntry(clusterId, kv);
     const parsed = own && withRunSpec(clusterId, own, (key) => parsedSpecs.get(key));
-    if (kind === 'service') scopes.set(service, parsed?.ok ? scopeOf((parsed.entry.record as Service).stack) : undefined);
+    if (kind === 'service') scopes.set(service, parsed?.ok ? secretScopeOf((parsed.entry.record as Service).stack) : undefined);
     if (!parsed?.ok) return possible.map((name) => ({ name, kind, service, invalid: kv.key }));
     const used: (SecretId & Pick<SecretUser, 'version'>)[] = [];
     if (parsed.kind === 'service') used.push(...secretsOf(parsed.entry.record), ...routeSecretsOf(parsed.entry.record));

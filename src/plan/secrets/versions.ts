@@ -1,7 +1,7 @@
 // Decides which versions of a secret are kept, and which ones a service gets. Pure.
 import type { Run, Secret, Service } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
-import { scopeOf, withVersionsOf } from '#model/secrets/secrets.ts';
+import { secretScopeOf, withVersionsOf } from '#model/secrets/secrets.ts';
 import type { UsedSecret } from './used.ts';
 import type { SecretUser } from './users.ts';
 
@@ -30,7 +30,7 @@ export function withVersions(service: Service, choose: (used: UsedSecret) => str
   const { run, stack } = service;
   if (!run?.secrets) return service;
   const secrets = run.secrets.map((use) => {
-    const version = choose({ scope: scopeOf(stack), name: use.name, version: use.version });
+    const version = choose({ scope: secretScopeOf(stack), name: use.name, version: use.version });
     return version === undefined ? use : { ...use, version };
   });
   return { ...service, run: { ...run, secrets } };

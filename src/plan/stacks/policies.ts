@@ -15,7 +15,7 @@ export function policyIdOf(source: string, target: string): string {
 }
 
 /** Returns the policy that allows these calls; none if nothing can call the target. */
-export function allowing(source: Service, target: Service, environment: Environment): MTLSPolicy[] {
+export function policiesAllowing(source: Service, target: Service, environment: Environment): MTLSPolicy[] {
   if (!isCalled(target)) return [];
   const names = { source_service: source.name, target_service: target.name };
   const owner = source.stack === undefined ? {} : { stack: source.stack };
@@ -27,6 +27,6 @@ export function policiesBetween(own: readonly Service[], others: readonly Servic
   return own.flatMap((one) => {
     const joined = new Set(joinedNetworksOf(one));
     const neighbours = others.filter((other) => joinedNetworksOf(other).some((network) => joined.has(network)));
-    return neighbours.flatMap((other) => [...allowing(one, other, environment), ...allowing(other, one, environment)]);
+    return neighbours.flatMap((other) => [...policiesAllowing(one, other, environment), ...policiesAllowing(other, one, environment)]);
   });
 }

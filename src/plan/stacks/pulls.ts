@@ -39,7 +39,7 @@ export function withStoredPin(service: Service, stored: Service | undefined): Se
 }
 
 /** Returns the image that the service has for its tag. Undefined if it has none yet; without `digest` if each node has chosen one. */
-function currentOf({ desired, grant, revisions, stored }: PullFacts): { digest: string | undefined } | undefined {
+function currentImageOf({ desired, grant, revisions, stored }: PullFacts): { digest: string | undefined } | undefined {
   if (!stored?.run || stored.run.image !== desired.run?.image) return undefined;
   const recorded = requestedRecordOf(stored, revisions);
   if (recorded) return { digest: recorded.image_digest };
@@ -62,7 +62,7 @@ function whyKept(facts: PullFacts): string | undefined {
 
 /** Returns the tag that must be resolved at the registry before `decidePull` can decide. */
 export function tagToAsk(facts: PullFacts): string | undefined {
-  return facts.policy === 'never' && currentOf(facts) && !isUnseen(facts) ? undefined : registryTagOf(facts.desired);
+  return facts.policy === 'never' && currentImageOf(facts) && !isUnseen(facts) ? undefined : registryTagOf(facts.desired);
 }
 
 const shortOf = (digest: string): string => (referenceOf(digest).digest ?? '').slice(0, 19);
@@ -71,7 +71,7 @@ const shortOf = (digest: string): string => (referenceOf(digest).digest ?? '').s
 export function decidePull(facts: PullFacts, answer: ImageAnswer | undefined): Pull {
   const { desired, policy } = facts;
   const { name, run, stack } = desired;
-  const current = currentOf(facts);
+  const current = currentImageOf(facts);
   const why = current && whyKept(facts);
   const kept = isUnseen(facts) ? withPin(desired, undefined) : running(facts, current?.digest);
   if (!answer) return { service: kept };
@@ -102,7 +102,7 @@ function running(facts: PullFacts, digest: string | undefined): Service {
   if (digest === undefined) return desired;
   // A pin would change what the grant covers, and the grant keeps the image anyway.
   const isHeld = isSameRevision(facts) || (facts.needsGrant && grant?.image === digest);
-  if (isHeld && currentOf(facts)?.digest === digest) return desired;
+  if (isHeld && currentImageOf(facts)?.digest === digest) return desired;
   const pinned = withPin(desired, digest);
   const recorded = requestedRecordOf(pinned, revisions);
   if (!recorded?.followed || recorded.image_digest === digest) return pinned;

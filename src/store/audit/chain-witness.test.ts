@@ -4,7 +4,7 @@ import { SimulatedClock } from '#platform/time/clock.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
-import { witnessedDigests, writerOf } from '#plan/access/audit/chain.ts';
+import { witnessedDigests, writerIdOf } from '#plan/access/audit/chain.ts';
 import { openAuditChain } from './chain.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { startChainWitness } from './chain-witness.ts';
@@ -16,7 +16,7 @@ test("controllers record the ends of each other's chains once, without causing e
   const server = new MemoryStore(clock);
   const open = (name: string) => {
     const options = { store: server.client(name), clusterId: 'demo', clock, name, key: generateKey().privateKey };
-    return { name, options, chain: openAuditChain(options), writer: writerOf(publicKeyInfo(options.key)) };
+    return { name, options, chain: openAuditChain(options), writer: writerIdOf(publicKeyInfo(options.key)) };
   };
   const [ctl, a, b] = [open('ctl'), open('a'), open('b')];
   const act = { actor: 'anna@ops-1', action: 'token_created', subject: 'token/x', result: 'done' } as const;

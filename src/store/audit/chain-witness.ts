@@ -6,7 +6,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { AuditHead } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';
-import { chainWitnessedAct, isSigned, isWitnessRecord, formatSeq, writerOf } from '#plan/access/audit/chain.ts';
+import { chainWitnessedAct, isSigned, isWitnessRecord, formatSeq, writerIdOf } from '#plan/access/audit/chain.ts';
 import type { AuditChain, AuditChainOptions } from './chain.ts';
 
 /** A program in a restart loop must not write at each start. */
@@ -17,7 +17,7 @@ const batchSize = 100;
 /** `options` are those of the chain. */
 export function startChainWitness(chain: AuditChain, options: AuditChainOptions): { close(): void } {
   const { store, clusterId, clock, name, key } = options;
-  const own = writerOf(publicKeyInfo(key));
+  const own = writerIdOf(publicKeyInfo(key));
   /** By chain: number of the last record that was copied. */
   const copied = new Map<string, number>();
 

@@ -19,7 +19,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { readSecretFile, writeNew } from '#pki/ca/authority.ts';
 import { generateKey, publicKeyInfo, readPrivateKey } from '#pki/x509/keys.ts';
-import { appendActs, formatSeq, isSigned, noRecord, signedText, writerOf } from '#plan/access/audit/chain.ts';
+import { appendActs, formatSeq, isSigned, noRecord, signedText, writerIdOf } from '#plan/access/audit/chain.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 import { commit, guardOf, holds, operationOf, refuse, type Outcome, type Write, type WriteGroup } from '#store/commit.ts';
 import { guardBytes, limits, operationBytes } from '#store/limits.ts';
@@ -92,7 +92,7 @@ class Chain implements AuditChain {
   constructor(options: AuditChainOptions) {
     this.#options = options;
     this.#publicKey = publicKeyInfo(options.key);
-    this.#writer = writerOf(this.#publicKey);
+    this.#writer = writerIdOf(this.#publicKey);
     this.#headKey = keyOf(options.clusterId, 'audit-head', this.#writer);
   }
 

@@ -6,10 +6,10 @@ import type { IngressTable, Node } from '#model/core/generated.ts';
 import {
   type IngressFacts,
   isUnrouted,
-  portsOf,
+  ingressPortsOf,
   type RouteAnswer,
   type RouteRequest,
-  sampleOf,
+  sampleHostOf,
   unroutedHost,
 } from '#plan/explain/doctor/ingress.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -35,14 +35,14 @@ export async function fetchRoutes(context: OpContext, nodes: readonly Node[], fe
 }
 
 async function askNode(node: Node, { routes }: IngressTable, fetchRoute: FetchRoute): Promise<Pick<IngressFacts, 'answers' | 'unrouted'>> {
-  const { plain, secure } = portsOf(node);
+  const { plain, secure } = ingressPortsOf(node);
   const ask = async (port: number | undefined, host: string, path: string): Promise<RouteAnswer | undefined> =>
     port === undefined ? undefined : fetchRoute({ address: node.ip, port, isSecure: port === secure, host, path });
   const unrouted = await ask(plain, unroutedHost, '/');
   if (unrouted && !isUnrouted(unrouted)) return { unrouted, answers: [] };
   const answers = await new PQueue({ concurrency: 8 }).addAll(
     routes.map(({ host: name, path }) => async () => {
-      const host = sampleOf(name);
+      const host = sampleHostOf(name);
       const first = await ask(plain, host, path);
       const needsTls = !first || ('status' in first && first.location === `https://${host}${path}`);
       return (needsTls ? await ask(secure, host, path) : undefined) ?? first;

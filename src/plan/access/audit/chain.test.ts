@@ -5,13 +5,13 @@ import fc from '#model/testing/fast-check.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { appendActs, type Finding, formatSeq, noRecord, signedText, verifyChain, writerOf } from './chain.ts';
+import { appendActs, type Finding, formatSeq, noRecord, signedText, verifyChain, writerIdOf } from './chain.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 
 const keyPair = () => generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
 const [own, other] = [keyPair(), keyPair()];
 const ownInfo = own.publicKey.export({ type: 'spki', format: 'der' });
-const writer = writerOf(ownInfo);
+const writer = writerIdOf(ownInfo);
 const nowMs = Date.UTC(2026, 11, 1);
 
 type Record = { seq: number; text: string };

@@ -11,7 +11,7 @@ import type { Act } from '#plan/core/cluster/actions.ts';
 export const noRecord = '0'.repeat(64);
 
 /** Derives a writer's id from its public key (SubjectPublicKeyInfo in DER), so that no other key can use it. */
-export function writerOf(publicKeyInfo: Uint8Array): string {
+export function writerIdOf(publicKeyInfo: Uint8Array): string {
   return createHash('sha256').update(publicKeyInfo).digest('hex').slice(0, 32);
 }
 
@@ -56,7 +56,7 @@ export function signedText(clusterId: string, head: Pick<AuditHead, 'writer' | '
 /** Checks whether the head is signed with its writer's key. */
 export function isSigned(clusterId: string, head: AuditHead): boolean {
   const der = Buffer.from(head.public_key, 'base64url');
-  if (writerOf(der) !== head.writer) return false;
+  if (writerIdOf(der) !== head.writer) return false;
   try {
     const key = createPublicKey({ key: der, format: 'der', type: 'spki' });
     return verify('sha256', signedText(clusterId, head), key, Buffer.from(head.signature, 'base64url'));

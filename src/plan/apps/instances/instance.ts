@@ -21,7 +21,7 @@ import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/explain
 import { secretsDirectoryOf, unitSecretsOf } from '#plan/secrets/contents.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 import { isPublished, needsOtherAddress } from '#plan/network/addresses/container-addresses.ts';
-import { hostnameOf } from '#model/apps/unit-names.ts';
+import { defaultHostnameOf } from '#model/apps/unit-names.ts';
 import { dnsOf, isResolvConfLost, isResolvConfPending, joinedResolvConfOf } from '#plan/network/names/resolv-conf.ts';
 import { containerCheckOf } from '#plan/apps/health/container-check.ts';
 import { hookStep } from '#plan/apps/health/pre-stop.ts';
@@ -416,7 +416,7 @@ function unitSpecOf(
     // On the machine's network, a container has the machine's name; on that of another container, the name of that one.
     ...(isContainer && {
       container: {
-        ...(!isOnHost && !run.join?.network && { hostname: hostnameOf(service, assignment.slot ?? 0) }),
+        ...(!isOnHost && !run.join?.network && { hostname: defaultHostnameOf(service, assignment.slot ?? 0) }),
         ...containerOptionsOf(run),
       },
     }),

@@ -14,7 +14,7 @@ import { runKey } from '#plan/apps/health/health.ts';
 import { usesCopy } from '#plan/volumes/mounts.ts';
 import { whyMarked } from '#plan/volumes/marks.ts';
 import { hasFailedToStop, outageOf } from './outage.ts';
-import { ownPortOf } from '#plan/network/addresses/service-addresses.ts';
+import { portNeededByCluster } from '#plan/network/addresses/service-addresses.ts';
 import { instanceKey, instanceName, type NodeSnapshot, type Observed } from '#plan/core/node/snapshot.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
 
@@ -71,7 +71,7 @@ function takenGateway({ networks }: NodeSnapshot, { run }: Assignment): Reason |
 
 function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalInstance, 'assignment' | 'refusal'> {
   const refused = assignmentRefusal(snapshot.policy, assignment);
-  const port = ownPortOf(snapshot, assignment);
+  const port = portNeededByCluster(snapshot, assignment);
   const problem = port && `port ${port} belongs to a program of the cluster: ${snapshot.ownPorts?.get(port)}`;
   const taken = problem ? reasonOf('port_taken', { port, problem }) : undefined;
   const refusal = refused

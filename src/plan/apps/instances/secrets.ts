@@ -5,7 +5,7 @@ import { type ResolvedRun, resolveRun } from '#model/apps/run.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { SecretUse } from '#model/core/generated.ts';
 import { explainReason, reasonOf } from '#model/explain/reasons.ts';
-import { scopeOf, type SecretId, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { secretScopeOf, type SecretId, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { secretsOf, type UsedSecret } from '#plan/secrets/used.ts';
 import { secretFilesOf } from '#plan/secrets/contents.ts';
 import type { Unit } from '#plan/core/unit.ts';
@@ -112,7 +112,7 @@ function writeOf(at: Position, versions: string[]) {
   const { isContainer, usesMachineUsers } = abilitiesOf(run);
   const user = unit?.uid?.toString() ?? processUserOf(snapshot.processUsers, work.assignment);
   return {
-    scope: scopeOf(stack),
+    scope: secretScopeOf(stack),
     uses,
     files,
     isNew: !unit && !written,

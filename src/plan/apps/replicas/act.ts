@@ -1,6 +1,6 @@
 // Step 3 for a managed service: acts on each of its slots, within the budget.
 // Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the opposite order.
-import { drainOf } from '#model/network/defaults.ts';
+import { drainSecondsOf } from '#model/network/defaults.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/placement/node-usage.ts';
@@ -68,7 +68,7 @@ function stopSurplus(pass: Pass, view: InstanceView): void {
   if (!slotNodes) return stop(pass, view, 'there are more instances than replicas');
   if ([...slotNodes.values()].includes(view.node.id)) return stop(pass, view, `node ${view.node.id} has another instance`);
   spendStop(pass.budget, view);
-  endInstance(context, view, `the service no longer runs on node ${view.node.id}`, drainOf(service));
+  endInstance(context, view, `the service no longer runs on node ${view.node.id}`, drainSecondsOf(service));
 }
 
 /** Ends an extra instance of a filled slot as soon as `filler` can replace it. */
@@ -106,7 +106,7 @@ function makeRoom({ budget, managed }: Pass, slot: number, living: readonly Occu
   const slow = living.filter(({ view }) => view.slow && mayEnd(view) && !isLastWorking(budget, view));
   const assignments = slow.flatMap(({ view }) => view.assignment?.record ?? []);
   if (withoutAssignments(context.fleet(), assignments, () => hasRoom(managed, slot)))
-    for (const { cause, view } of slow) endInstance(context, view, cause, drainOf(service));
+    for (const { cause, view } of slow) endInstance(context, view, cause, drainSecondsOf(service));
 }
 
 function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): boolean {
@@ -125,5 +125,5 @@ function stop({ budget, managed }: Pass, view: InstanceView, reason: string): vo
   if (view.unreported || !mayEnd(view) || isLastWorking(budget, view)) return;
   // The budget no longer counts it, but callers do until another action of this plan has marked it.
   if (view.node.health === 'lost' && view.record.state === 'ready') return;
-  if (view.failedWithNode || spendStop(budget, view)) endInstance(managed.context, view, reason, drainOf(managed.service));
+  if (view.failedWithNode || spendStop(budget, view)) endInstance(managed.context, view, reason, drainSecondsOf(managed.service));
 }

@@ -1,6 +1,6 @@
 // The state of a managed service in one pass: what its record requests, its instances, and the revision that they should run.
 // Guarantees: decides nothing about instances, and writes nothing.
-import { isGlobal, replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { isGlobal, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -51,7 +51,7 @@ export interface ManagedService {
   replicas: number;
   /** Of a global service: the node of each slot. */
   slotNodes: ReadonlyMap<number, string> | undefined;
-  update: ReturnType<typeof updateOf>;
+  update: ReturnType<typeof updateSettingsOf>;
   /** How many more instances replicas and max_surge allow. */
   room: number;
   /** How much of `room` exists only because draining instances do not count. */
@@ -66,13 +66,13 @@ export interface ManagedService {
 /** Collects what the three steps of `planManaged` read. */
 export function observeService(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ManagedService {
   const service = entry.record;
-  const found = servicePartsOf(context, service.name, 1000 * updateOf(service).min_ready_s);
+  const found = servicePartsOf(context, service.name, 1000 * updateSettingsOf(service).min_ready_s);
   const hasVolumes = ({ assignment, record }: InstanceView): boolean => {
     const run = assignment?.record.run;
     // After an automatic rollback, the service runs another revision than its record has.
     return (mayWrite(service.run) || run?.image_volumes !== undefined) && hasWritableVolumes(record, run);
   };
-  const update = updateOf(service, found.instances.some(hasVolumes));
+  const update = updateSettingsOf(service, found.instances.some(hasVolumes));
   const { tables, nowMs } = context.snapshot;
   const base = revisionOfStored(service) ?? '';
   const revision = requestedIn(tables, service, base);

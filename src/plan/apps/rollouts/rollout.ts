@@ -5,7 +5,7 @@
 // previous revision. Broken or lost status and revision records do not change this, as the running instances show their revisions.
 // A revision of `update.follow` is rolled back without being asked; if the service has data, the previous image never starts by itself.
 // With `update.canary`, nothing is replaced before the promotion. The deadline applies until the canaries are ready; then the rollout is paused.
-import { updateOf } from '#model/apps/defaults.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -121,18 +121,18 @@ function beginRollout(input: RolloutInput, previous: string | undefined): Rollou
 
 /** Checks whether the rollout pauses. Without a previous revision there is nothing to keep, so an operator's pause has no effect. */
 function canPause(input: RolloutInput, previous: string | undefined): boolean {
-  return input.needsLogin || (updateOf(input.service.record).paused && previous !== undefined && isKnown(input, previous));
+  return input.needsLogin || (updateSettingsOf(input.service.record).paused && previous !== undefined && isKnown(input, previous));
 }
 
 function deadlineOf({ heldUpUntilMs, nowMs, service }: RolloutInput): string {
-  return timestamp(Math.max(nowMs, heldUpUntilMs) + 1000 * updateOf(service.record).deadline_s);
+  return timestamp(Math.max(nowMs, heldUpUntilMs) + 1000 * updateSettingsOf(service.record).deadline_s);
 }
 
 // ---------------------------------------------------------------- canaries
 
 function needsPromotion(input: RolloutInput, previous: string | undefined): boolean {
   const { record } = input.service;
-  if (updateOf(record).canary === 0 || previous === undefined || !isKnown(input, previous)) return false;
+  if (updateSettingsOf(record).canary === 0 || previous === undefined || !isKnown(input, previous)) return false;
   const revisions = [...(input.revisions?.values() ?? [])].map((one) => one.record);
   return !isPromoted(record, input.revision, revisions);
 }
@@ -149,7 +149,7 @@ function withoutCanary({ canary: _canary, ...rollout }: RolloutState): RolloutSt
 /** Pauses the rollout when its canaries are ready. It stays paused if they fail later: the operator decides. */
 function afterCanaries({ available, nowMs, replicas, service }: RolloutInput, rollout: RolloutState): RolloutState {
   if (!rollout.canary) return rollout;
-  const instances = Math.min(updateOf(service.record).canary, replicas);
+  const instances = Math.min(updateSettingsOf(service.record).canary, replicas);
   const { ready_at: readyAt = available >= instances ? timestamp(nowMs) : undefined } = rollout.canary;
   if (readyAt === undefined) return { ...rollout, canary: { instances } };
   const { deadline: _deadline, ...rest } = rollout;
@@ -163,7 +163,7 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   const { from_revision: previous, state } = rollout;
   if (isComplete && !rollout.canary && state !== 'complete' && state !== 'rolled_back') return completed(rollout, input.replicas > 0);
   if (state !== 'progressing' || nowMs < (timeOf(rollout.deadline) ?? Number.POSITIVE_INFINITY)) return rollout;
-  const { auto_rollback: isAsked, deadline_s: deadlineS } = updateOf(service.record);
+  const { auto_rollback: isAsked, deadline_s: deadlineS } = updateSettingsOf(service.record);
   const mayRollBack = isAsked || followedOf(input)?.from !== undefined;
   const late = `revision ${rollout.revision} was not ready within ${deadlineS} s`;
   const ended = withoutCanary(rollout);

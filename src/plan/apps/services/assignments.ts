@@ -8,7 +8,7 @@ import { abilitiesOf } from '#model/core/drivers.ts';
 import { healthOf, healthOfRevision } from '#model/apps/defaults.ts';
 import { appAddrOf } from '#model/nodes/defaults.ts';
 import { calledProtocolOf, extraPortsOf, fixedPortsOf, type PortsSpec, type ResolvedExtraPort } from '#model/network/ports.ts';
-import { drainOf, meshModeOf } from '#model/network/defaults.ts';
+import { drainSecondsOf, meshModeOf } from '#model/network/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, InstancePort, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -105,7 +105,7 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
     revision: from.revision,
     managed: true,
     desired: 'running',
-    drain_s: drainOf(service),
+    drain_s: drainSecondsOf(service),
     run,
     ...(from.imageDigest !== undefined && { image_digest: from.imageDigest }),
     ...(spec.resources && { resources: spec.resources }),
@@ -139,7 +139,7 @@ export function unmanagedAssignment(use: NodeUse, service: Service, instance: Se
     managed: false,
     ...(access.length > 0 && { host_access: access }),
     desired: 'running',
-    drain_s: drainOf(service),
+    drain_s: drainSecondsOf(service),
     health: healthOf(service),
     protocol: service.protocol,
     app: { addr: appAddressOf(use, meshModeOf(service)), port: instance.port, container_port: instance.port },
@@ -192,7 +192,7 @@ export function refreshedAssignment(use: NodeUse, service: Service, assignment: 
   const next: Assignment = {
     ...rest,
     ...(assignment.managed && endingOf(service)),
-    drain_s: drainOf(service),
+    drain_s: drainSecondsOf(service),
     health: healthNow(service, assignment),
     mesh: allocateSidecar(use, service, assignment.mesh.bind?.port, assignment.run),
   };

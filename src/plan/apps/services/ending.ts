@@ -1,7 +1,7 @@
 // Ends instances, always in the same way: the instance drains, its agent stops it and reports `gone`, then its records are deleted.
 // Guarantees: nothing ends in doubt. An instance is deleted if its agent reports `gone`, if no agent has it, or if its node is failed and
 // the store confirms that the node's agent is still absent. An instance with a broken assignment stays.
-import { drainOf } from '#model/network/defaults.ts';
+import { drainSecondsOf } from '#model/network/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -29,7 +29,11 @@ export function endInstance(context: PlanContext, view: InstanceView, reason: st
 }
 
 /** Returns the write that makes an agent drain an instance within `drainS` seconds. */
-export function drainAssignment(context: PlanContext, entry: Entry<Assignment>, drainS = entry.record.drain_s ?? drainOf({})): RecordWrite {
+export function drainAssignment(
+  context: PlanContext,
+  entry: Entry<Assignment>,
+  drainS = entry.record.drain_s ?? drainSecondsOf({}),
+): RecordWrite {
   const deadline = timestamp(context.snapshot.nowMs + 1000 * drainS);
   return replace(entry, { ...entry.record, desired: 'draining', drain_deadline: deadline, drain_s: drainS });
 }

@@ -2,7 +2,7 @@
 // stay as they are.
 // Guarantees: only the operator deletes an instance that no agent runs; a broken service ends no instance.
 import { replicasOf } from '#model/apps/defaults.ts';
-import { drainOf, meshModeOf } from '#model/network/defaults.ts';
+import { drainSecondsOf, meshModeOf } from '#model/network/defaults.ts';
 import { extraPortsOf } from '#model/network/ports.ts';
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { InstancePort, Service, ServiceInstance } from '#model/core/generated.ts';
@@ -32,7 +32,7 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
     if (view.isEnding || view.gone || view.staysAsIs) continue;
     // Also a pinned one: a deployer chose its port, and it would count as registered there.
     if (view.assignment?.record.managed === true || view.record.revision !== undefined)
-      endInstance(context, view, 'run was removed from its service', drainOf(service));
+      endInstance(context, view, 'run was removed from its service', drainSecondsOf(service));
     else {
       const access = registeredAccessOf(service, { instance: view.record, node: view.node.entry?.record });
       const wait = grantWait(context, service.name, { access: [...new Set([...access, ...routeAccessOf(service)])] });
@@ -44,7 +44,7 @@ export function planUnmanaged(context: PlanContext, entry: Entry<Service>): Serv
     }
   }
   for (const wait of waits.values()) context.blocked.push({ key: entry.key, ...wait });
-  for (const orphan of parts.orphans) endOrphan(context, orphan, drainOf(service));
+  for (const orphan of parts.orphans) endOrphan(context, orphan, drainSecondsOf(service));
   deleteEnded(context, parts, (view) => !view.assignment);
   keepUpToDate(context, entry, { ...parts, instances: refreshable }, undefined);
   return {

@@ -5,7 +5,7 @@ import { isIssuing, signingCa } from '#plan/certificates/ca-record.ts';
 import { leafLifetimeMs } from '#plan/certificates/lifetime.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import type { DirectoryFacts, StoreFacts } from './facts.ts';
-import { checkSecrets } from './key-files.ts';
+import { checkKeyFiles } from './key-files.ts';
 import { checkFindings, notChecked, span, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
@@ -23,7 +23,7 @@ export function checkDirectory({ authorities }: StoreFacts, directory: Known<Dir
     return [generations.has(signing) ? undefined : troubleOf(reasonOf('ca_missing', { path, ca: signing }))];
   });
   return [
-    ...checkSecrets('ca_key_files', secrets, uid, 'photoncloud-ctl cert rotate-ca'),
+    ...checkKeyFiles('ca_key_files', secrets, uid, 'photoncloud-ctl cert rotate-ca'),
     ...checkFindings('ca_directory', troubles, generations.size, 'keys, certificates and roots in the CA directory belong together'),
     ...checkFindings('ca_signing', signs, 1, 'the CA that signs for the cluster is in the CA directory'),
   ];

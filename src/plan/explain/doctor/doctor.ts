@@ -5,7 +5,7 @@ import { reasonOf } from '#model/explain/reasons.ts';
 import { checkBackupTargets } from './backup-targets.ts';
 import { checkClock } from './clock.ts';
 import type { DoctorFacts } from './facts.ts';
-import { checkSecrets } from './key-files.ts';
+import { checkKeyFiles } from './key-files.ts';
 import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
@@ -65,7 +65,7 @@ function checkCertificates(facts: DoctorFacts): Finding[] {
   return [
     ...(agent
       ? [
-          ...checkSecrets('key_files', agent.secrets, agent.uid, `photoncloud-ctl cert renew service/NAME, or node/${agent.nodeId}`),
+          ...checkKeyFiles('key_files', agent.secrets, agent.uid, `photoncloud-ctl cert renew service/NAME, or node/${agent.nodeId}`),
           ...checkHolders(store, agent),
         ]
       : []),

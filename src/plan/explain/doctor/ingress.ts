@@ -35,7 +35,7 @@ export interface IngressFacts {
 export const unroutedHost = '_doctor';
 
 /** Returns the HTTP and HTTPS ports of Caddy at the node's address. */
-export function portsOf({ caddy, ip }: Node): { plain: number | undefined; secure: number | undefined } {
+export function ingressPortsOf({ caddy, ip }: Node): { plain: number | undefined; secure: number | undefined } {
   const ports = (caddy?.listen ?? []).flatMap((address) => {
     const [, host = '', port] = /^\[?(.*?)\]?:([0-9]{1,5})$/.exec(address) ?? [];
     return port !== undefined && (host === '' || isUnspecified(host) || normalizedIp(host) === normalizedIp(ip)) ? [Number(port)] : [];
@@ -45,7 +45,7 @@ export function portsOf({ caddy, ip }: Node): { plain: number | undefined; secur
 }
 
 /** Returns the host name with which to test a route: a wildcard is replaced by a label. */
-export const sampleOf = (host: string): string => host.replace('*', 'photoncloud-doctor');
+export const sampleHostOf = (host: string): string => host.replace('*', 'photoncloud-doctor');
 
 /** Checks whether a response is the one that our Caddy gives to a request without a route. */
 export const isUnrouted = (answer: RouteAnswer): boolean => 'status' in answer && answer.code === noRoute;
@@ -68,7 +68,9 @@ function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts):
   const { caddy, ingress_revision: applied, ip, node_id: node } = record;
   if (unrouted && !isUnrouted(unrouted)) {
     const problem = 'problem' in unrouted ? unrouted.problem : `another program answered ${unrouted.status}`;
-    return [troubleOf(reasonOf('ingress_unreachable', { node, address: `${ip}, port ${portsOf(record).plain}`, problem }), { node })];
+    return [
+      troubleOf(reasonOf('ingress_unreachable', { node, address: `${ip}, port ${ingressPortsOf(record).plain}`, problem }), { node }),
+    ];
   }
   const isBehind = applied !== table.revision || !caddy;
   const behind = isBehind ? fail(reasonOf('ingress_behind', { node }), { node }) : undefined;

@@ -5,7 +5,7 @@ import { checkFindings, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
 /** Checks that only their owner can read or replace key files. `uid`: the expected owner. `renew`: the command that replaces a key. */
-export function checkSecrets(check: string, secrets: Known<readonly FileFacts[]>, uid: number, renew: string): Finding[] {
+export function checkKeyFiles(check: string, secrets: Known<readonly FileFacts[]>, uid: number, renew: string): Finding[] {
   const troubles = troublesOf(secrets, (files) => files.map((file) => exposureOf(file, uid, renew)));
   const count = isKnown(secrets) ? secrets.value.length : 0;
   return checkFindings(check, troubles, count, 'only their owner can read or replace keys');

@@ -47,7 +47,7 @@ const lasting: ReadonlySet<string> = new Set<ReasonCode>([
 ]);
 
 /** Returns the key of a problem's incident. Several reasons share one, because a crashing app has another reason at each step. */
-function keyOf({ reason, subject }: ClusterProblem): string {
+function incidentKeyOf({ reason, subject }: ClusterProblem): string {
   if (subject.startsWith('service/') && !lasting.has(reason)) return recordOfSubject(subject);
   if (subject.startsWith('node/') && absences.has(reason)) return `${subject} lost`;
   // A node can write any number of invalid reports.
@@ -60,7 +60,7 @@ function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firi
   const counts = new Map<string, number>();
   for (const problem of problems) {
     const { advice, message, reason, severity, since = timestamp(nowMs), stack, subject } = problem;
-    const [key, count] = [plainText(keyOf(problem), 200), counts.get(subject) ?? 0];
+    const [key, count] = [plainText(incidentKeyOf(problem), 200), counts.get(subject) ?? 0];
     if (severity === 'notice' || found.has(key) || subject === `alert-channel/${channel.name}`) continue;
     if (subject.startsWith('node/') && count >= most.ofNode) continue;
     counts.set(subject, count + 1);

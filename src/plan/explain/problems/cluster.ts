@@ -11,11 +11,11 @@ import { parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { hostCertificates } from '#plan/explain/why/https.ts';
-import { type ClusterProblem, type ProblemFacts, problemOf } from './problem.ts';
+import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './problem.ts';
 
 function ofTroubles(subject: string, troubles: readonly Trouble[]): ClusterProblem[] {
   return troubles.flatMap(({ advice, cause, result }) =>
-    cause ? { ...problemOf(subject, explainReason(cause)), severity: result === 'fail' ? 'critical' : 'warning', advice } : [],
+    cause ? { ...clusterProblemOf(subject, explainReason(cause)), severity: result === 'fail' ? 'critical' : 'warning', advice } : [],
   );
 }
 
@@ -27,7 +27,7 @@ export function storeProblems({ access, all, previousMeta }: ProblemFacts): Clus
   const trust = trustStore(parseStoreMemory({ epoch: 0, revision: 0, ...previousMeta }), view);
   if (!trust.trusted) reported.push(explainReason(trust.refusal));
   // Critical even if only a newer controller knows the reason.
-  const frozen = new Map(reported.map((one) => [one.reason, { ...problemOf('store', one), severity: 'critical' as const }]));
+  const frozen = new Map(reported.map((one) => [one.reason, { ...clusterProblemOf('store', one), severity: 'critical' as const }]));
   return [...ofTroubles('store', access ? spaceTroubles(access) : []), ...frozen.values()];
 }
 
@@ -41,7 +41,7 @@ export function controllerProblems(facts: ProblemFacts): ClusterProblem[] {
     ...keyProblems(validRecordsOf(all, 'master-keys')[0], controllers),
     ...backupProblems(controllers, nowMs),
     ...(waiting > 0 ? [reasonOf('machine_waiting', { machines: waiting })] : []),
-  ].map((reason) => problemOf('cluster', explainReason(reason)));
+  ].map((reason) => clusterProblemOf('cluster', explainReason(reason)));
 }
 
 /** Returns the nodes with a store member but no controller. Empty if no member has a controller: then the store is the operator's own. */
@@ -76,7 +76,7 @@ export function hostProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
     const isDue = tls === 'secret' && state === 'valid' && (parseTimestamp(at) ?? 0) - nowMs < replaceBeforeMs;
     const stack = stacks.get(host);
     return [...problems, ...(isDue ? [explain('https_expires', { host, expires_at: at })] : [])].map((one) => ({
-      ...problemOf(one.reason === 'host_elsewhere' || one.reason === 'https_expires' ? 'cluster' : `node/${node}`, one, { node }),
+      ...clusterProblemOf(one.reason === 'host_elsewhere' || one.reason === 'https_expires' ? 'cluster' : `node/${node}`, one, { node }),
       ...(stack !== undefined && { stack }),
     }));
   });
@@ -87,7 +87,10 @@ export function channelProblems({ all }: ProblemFacts): ClusterProblem[] {
   const channels = byId(all, 'alert-channel');
   return validRecordsOf(all, 'alert-state').flatMap(({ failure, name: channel }) =>
     failure && channels.has(channel)
-      ? problemOf(`alert-channel/${channel}`, { ...explain('alert_failed', { channel, problem: failure.problem }), since: failure.since })
+      ? clusterProblemOf(`alert-channel/${channel}`, {
+          ...explain('alert_failed', { channel, problem: failure.problem }),
+          since: failure.since,
+        })
       : [],
   );
 }
@@ -95,5 +98,5 @@ export function channelProblems({ all }: ProblemFacts): ClusterProblem[] {
 export function dashboardProblems({ all }: ProblemFacts): ClusterProblem[] {
   const [host] = all.flatMap((one) => (one.ok && one.kind === 'cluster' && one.entry.record.dashboard_host) || []);
   const isServed = all.some((one) => one.ok && one.kind === 'ingress' && one.entry.record.dashboard);
-  return host === undefined || isServed ? [] : [problemOf('cluster', explain('dashboard_unserved', { host }))];
+  return host === undefined || isServed ? [] : [clusterProblemOf('cluster', explain('dashboard_unserved', { host }))];
 }

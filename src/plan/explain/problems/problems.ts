@@ -6,7 +6,7 @@ import { describeProblem } from '#model/core/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { byId, keyIdsOf, entryKindOf } from '#plan/core/entries.ts';
 import { certificateProblems, channelProblems, controllerProblems, dashboardProblems, hostProblems, storeProblems } from './cluster.ts';
-import { bySeverity, type ClusterProblem, type ProblemFacts, problemOf, recordOfSubject } from './problem.ts';
+import { bySeverity, type ClusterProblem, type ProblemFacts, clusterProblemOf, recordOfSubject } from './problem.ts';
 import {
   callProblems,
   databaseProblems,
@@ -46,7 +46,7 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   const { all, stacks } = facts;
   // Records of another format may look invalid here, and must not be repaired.
   const misfit = formatRefusal(formatOf(all.find((one) => entryKindOf(one) === 'cluster')));
-  if (misfit) return [problemOf('store', explainReason(misfit))];
+  if (misfit) return [clusterProblemOf('store', explainReason(misfit))];
   const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
   const found = new Map<string, ClusterProblem>();
   for (const problem of checks.flatMap((check) => check(facts))) {
@@ -77,7 +77,7 @@ function recordProblems({ all, strays }: ProblemFacts): ClusterProblem[] {
           message: `${path}${nearest ? `; did you mean ${nearest}?` : ''}`,
         }))
       : found.invalid.problems.map((problem) => ({ reason: 'invalid_record', message: describeProblem(problem) }));
-    return reasons.map((one) => problemOf([kind, ...ids].join('/'), one, { edit: editCommand(kind, ...ids) }));
+    return reasons.map((one) => clusterProblemOf([kind, ...ids].join('/'), one, { edit: editCommand(kind, ...ids) }));
   });
-  return [...strays.map((key) => problemOf(key, explain('unknown_key'))), ...ofRecords];
+  return [...strays.map((key) => clusterProblemOf(key, explain('unknown_key'))), ...ofRecords];
 }

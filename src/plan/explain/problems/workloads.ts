@@ -1,5 +1,5 @@
 // Problems of nodes, services and jobs, from what controllers and agents have recorded.
-import { desiredOf, updateOf } from '#model/apps/defaults.ts';
+import { desiredOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
 import type { Condition, Service, ServiceInstance } from '#model/core/generated.ts';
@@ -19,7 +19,7 @@ import { byId, validRecordsOf } from '#plan/core/entries.ts';
 import { reasonIn } from '#plan/core/explained-reason.ts';
 import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
-import { type ClusterProblem, type ProblemFacts, problemOf } from './problem.ts';
+import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './problem.ts';
 import { changeFailure } from '#plan/databases/change.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
 
@@ -30,7 +30,7 @@ import { rebootFailure } from '#plan/reboots/advance.ts';
 function conditionReader({ all, stacks }: ProblemFacts): (subject: string, one: Condition, about: Partial<About>) => ClusterProblem[] {
   const broken = new Set(all.flatMap((one) => (one.ok ? [] : [one.invalid.key])));
   return (subject, { type, key = '', ...rest }, about) =>
-    broken.has(key) ? [] : [problemOf(type === 'mass_loss' && !stacks ? 'cluster' : subject, { ...rest, reason: type }, about)];
+    broken.has(key) ? [] : [clusterProblemOf(type === 'mass_loss' && !stacks ? 'cluster' : subject, { ...rest, reason: type }, about)];
 }
 
 /** Finds lost nodes, and the conditions of all nodes. */
@@ -43,7 +43,7 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
     const absence = explain(state === 'failed' ? 'node_failed' : lost ? 'node_lost' : 'node_doubt', { node });
     const closing = new Set(faultsOf(record).flatMap(({ closes, condition }) => (closes ? condition : [])));
     return [
-      ...(liveness.has(node) || state === 'pending' ? [] : [problemOf(subject, { ...absence, since: lost?.since }, about)]),
+      ...(liveness.has(node) || state === 'pending' ? [] : [clusterProblemOf(subject, { ...absence, since: lost?.since }, about)]),
       ...conditions
         .filter((one) => one !== lost)
         .flatMap((one) =>
@@ -57,7 +57,7 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
 export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   return validRecordsOf(all, 'reboot').flatMap((run) => {
     const failure = rebootFailure(run, nowMs);
-    return failure ? problemOf(`node/${failure.details?.['node']}`, { ...failure, since: run.since }) : [];
+    return failure ? clusterProblemOf(`node/${failure.details?.['node']}`, { ...failure, since: run.since }) : [];
   });
 }
 
@@ -74,11 +74,11 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
     const found = conditions.flatMap((one) => ofCondition(subject, one, about));
     for (const one of blocked)
       if (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason))
-        found.push(problemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));
+        found.push(clusterProblemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));
     if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return found;
     if (failedUpdateOf(status)) return found;
     const failure = { reason: `rollout_${rollout.state}`, message: rollout.message ?? rollout.revision, since: rollout.deadline };
-    return [...found, problemOf(subject, failure, about)];
+    return [...found, clusterProblemOf(subject, failure, about)];
   });
 }
 
@@ -94,7 +94,7 @@ function startsNormally(record: ServiceInstance, service: Service | undefined, n
   const isWaiting = reason === undefined || startWaits.has(code) || (startSteps.has(code) && details?.['problem'] === undefined);
   if (state !== 'starting' || !isWaiting) return false;
   if (!service || record.job || desiredOf(record) !== 'running') return true;
-  return nowMs - (parseTimestamp(registeredAt) ?? nowMs) < 1000 * updateOf(service).deadline_s;
+  return nowMs - (parseTimestamp(registeredAt) ?? nowMs) < 1000 * updateSettingsOf(service).deadline_s;
 }
 
 /** Finds why instances are not ready, once for each service and reason. A lost node has a problem of its own. */
@@ -117,7 +117,7 @@ export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
     const since = times.sort().at(-1) ?? (state === 'starting' ? first.registered_at : first.ended_at);
     const message = `${id}${others.length === 0 ? '' : ` and ${others.length} more`}: ${explained.message}`;
     const about = { service, node, instance: `${service}/${id}`, edit: editCommand('service', service), output: outputPlace(first) };
-    return problemOf(`service/${service}`, { ...explained, message, since }, about);
+    return clusterProblemOf(`service/${service}`, { ...explained, message, since }, about);
   });
 }
 
@@ -129,7 +129,7 @@ export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
     if (job?.kind !== 'job' || isOneOff(job)) return [];
     const failure = runFailure(run);
     const explained = { ...failure, message: `run ${run.run_id}: ${failure.message}`, since: run.ended_at };
-    return problemOf(`service/${service}`, explained, { service, run: `${service}/${run.run_id}` });
+    return clusterProblemOf(`service/${service}`, explained, { service, run: `${service}/${run.run_id}` });
   });
 }
 
@@ -137,14 +137,14 @@ export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
 export function databaseProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   return validRecordsOf(all, 'database-change').flatMap((change) => {
     const failure = changeFailure(change, nowMs);
-    return failure ? problemOf(`service/${change.service}`, { ...failure, since: change.since }) : [];
+    return failure ? clusterProblemOf(`service/${change.service}`, { ...failure, since: change.since }) : [];
   });
 }
 
 /** Finds the moves of data that have failed. */
 export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
   return failedMoves(validRecordsOf(all, 'move')).map((move) =>
-    problemOf(`service/${move.service} slot ${move.slot}`, { ...explainMove({ orders: new Map() }, move), since: move.ended_at }),
+    clusterProblemOf(`service/${move.service} slot ${move.slot}`, { ...explainMove({ orders: new Map() }, move), since: move.ended_at }),
   );
 }
 
@@ -152,7 +152,7 @@ export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
 export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   return validRecordsOf(all, 'backup').flatMap((backup) =>
     backupFindings(backup, nowMs).map((one) => ({
-      ...problemOf(`backup/${backup.service}/${backup.slot}`, one),
+      ...clusterProblemOf(`backup/${backup.service}/${backup.slot}`, one),
       ...(backup.stack !== undefined && { stack: backup.stack }),
     })),
   );
@@ -171,10 +171,10 @@ export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[]
   const names = ofCluster.map(([name]) => name).sort();
   const text = `${names.slice(0, mostNamed).join(', ')}${names.length > mostNamed ? ` and ${names.length - mostNamed} more` : ''}`;
   return [
-    ...(names.length > 0 ? [problemOf('cluster', explain('no_backup_target', { services: text }))] : []),
+    ...(names.length > 0 ? [clusterProblemOf('cluster', explain('no_backup_target', { services: text }))] : []),
     ...own.flatMap(([name, reasons]) => {
       const stack = services.get(name)?.stack;
-      return reasons.map((one) => ({ ...problemOf(`backup/${name}`, one), ...(stack !== undefined && { stack }) }));
+      return reasons.map((one) => ({ ...clusterProblemOf(`backup/${name}`, one), ...(stack !== undefined && { stack }) }));
     }),
   ];
 }
@@ -185,11 +185,13 @@ export function localNameProblems({ all }: ProblemFacts): ClusterProblem[] {
   const nodes = validRecordsOf(all, 'node');
   if (!nodes.some(({ local_names: names, node_id: id }) => names && liveness.has(id))) return [];
   return [...byId(all, 'service-status')].flatMap(([service, status]) =>
-    localNameStates(status?.hosts?.names ?? [], nodes, liveness).problems.map((one) => problemOf(`service/${service}`, one, { service })),
+    localNameStates(status?.hosts?.names ?? [], nodes, liveness).problems.map((one) =>
+      clusterProblemOf(`service/${service}`, one, { service }),
+    ),
   );
 }
 
 /** Finds the calls that no policy allows. */
 export function callProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  return deniedCalls(all, nowMs).map((call) => problemOf(`service/${call.source}`, explain('call_denied', call)));
+  return deniedCalls(all, nowMs).map((call) => clusterProblemOf(`service/${call.source}`, explain('call_denied', call)));
 }

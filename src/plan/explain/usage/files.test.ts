@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { familyOf, groupFiles, trafficOf, usageOfFamily, usageOfGroup, usageOfMachine, usageOfStats } from './files.ts';
+import { processesOfSession, groupFiles, networkUsageOf, usageOfFamily, usageOfGroup, usageOfMachine, usageOfStats } from './files.ts';
 
 const id = '3f0c'.repeat(16);
 
@@ -89,15 +89,15 @@ veth1f24882:     500       5    0    0    0     0          0         0      600 
 `;
 
 test('traffic on loopback does not count', () => {
-  assert.deepEqual(trafficOf(net), { receivedBytes: 4_642_954_727, sentBytes: 24_098_875 });
-  assert.deepEqual(trafficOf(undefined), {});
+  assert.deepEqual(networkUsageOf(net), { receivedBytes: 4_642_954_727, sentBytes: 24_098_875 });
+  assert.deepEqual(networkUsageOf(undefined), {});
 });
 
 test('a process tree has the children of all its processes, and orphans of its session', () => {
   const process = (pid: number, parent: number, session: number) => ({ pid, parent, session });
   const all = [process(1, 0, 1), process(10, 1, 10), process(11, 10, 10), process(12, 11, 12), process(13, 1, 10), process(20, 1, 20)];
   assert.deepEqual(
-    familyOf(all, 10)
+    processesOfSession(all, 10)
       .map(({ pid }) => pid)
       .sort((a, b) => a - b),
     [10, 11, 12, 13],

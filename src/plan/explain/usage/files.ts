@@ -79,7 +79,7 @@ export function usageOfStats({ blkio_stats: disk, cpu_stats: cpu, memory_stats: 
 }
 
 /** Returns the bytes that a network namespace received and sent. `text`: /proc/PID/net/dev of a process in it. */
-export function trafficOf(text: Text, isCounted = (name: string): boolean => name !== 'lo'): Usage {
+export function networkUsageOf(text: Text, isCounted = (name: string): boolean => name !== 'lo'): Usage {
   const rows = [...(text ?? '').matchAll(/^ *(\S+): *(\d+)(?: +\d+){7} +(\d+)/gm)].filter(([, name = '']) => isCounted(name));
   return known({ receivedBytes: total(rows.map((row) => Number(row[2]))), sentBytes: total(rows.map((row) => Number(row[3]))) });
 }
@@ -91,7 +91,7 @@ interface Relative {
 }
 
 /** Returns the processes of a session, and their descendants. */
-export function familyOf<P extends Relative>(all: readonly P[], session: number): P[] {
+export function processesOfSession<P extends Relative>(all: readonly P[], session: number): P[] {
   const children = Map.groupBy(all, ({ parent }) => parent);
   const family = new Set(all.filter((one) => one.session === session));
   for (const one of family) for (const child of children.get(one.pid) ?? []) family.add(child);
@@ -129,7 +129,7 @@ export interface MachineFiles {
 export function usageOfMachine({ disks, diskstats, meminfo, net, stat, virtual }: MachineFiles): Usage {
   const [user, nice, system, , , irq, softirq] = (/^cpu +(.*)$/m.exec(stat ?? '')?.[1] ?? '').split(' ').map(Number);
   const isReal = (name: string): boolean => !virtual.includes(name);
-  const traffic = trafficOf(net, isReal);
+  const traffic = networkUsageOf(net, isReal);
   const rows = [...(diskstats ?? '').matchAll(/^ *\d+ +\d+ (\S+) \d+ \d+ (\d+) \d+ \d+ \d+ (\d+)/gm)].filter(
     ([, name = '']) => disks.includes(name) && isReal(name),
   );
@@ -141,7 +141,7 @@ export function usageOfMachine({ disks, diskstats, meminfo, net, stat, virtual }
       writtenBytes: total(rows.map((row) => Number(row[3]))) * sectorBytes,
     }),
     // In a system container, the only interface is a virtual one.
-    ...(traffic.receivedBytes === undefined ? trafficOf(net, (name) => /^e(th|n)/.test(name)) : traffic),
+    ...(traffic.receivedBytes === undefined ? networkUsageOf(net, (name) => /^e(th|n)/.test(name)) : traffic),
   };
 }
 

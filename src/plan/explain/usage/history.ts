@@ -1,7 +1,7 @@
 // The usage of a service over the last hour. Pure.
 // Guarantees: a minute without an instance or a measurement has no value, never zero. No clock of a node counts: only the order of its minutes.
 import type { Resources } from '#model/core/generated.ts';
-import { sumOf } from './rows.ts';
+import { sumOfLoads } from './rows.ts';
 import { amountsIn, type NodeLoad } from './usage.ts';
 import { resourceNames } from '#plan/placement/quotas.ts';
 
@@ -14,7 +14,7 @@ export type History = (Resources | null)[];
 /** Returns the resources that each service uses on a node. */
 export function usageByService({ instances }: NodeLoad): Map<string, Resources> {
   const groups = Map.groupBy(instances, ({ service }) => service);
-  return new Map([...groups].map(([service, some]) => [service, amountsIn(sumOf(some), resourceNames)]));
+  return new Map([...groups].map(([service, some]) => [service, amountsIn(sumOfLoads(some), resourceNames)]));
 }
 
 /** Parses the usage history from an agent, which may have sent anything. */
@@ -27,6 +27,6 @@ export function parseHistory({ history }: Readonly<Record<string, unknown>>): Hi
 export function sumHistories(histories: readonly History[]): Resources[] {
   return Array.from({ length: historySteps + 1 }, (_, at) => {
     const some = histories.flatMap((history) => history.at(at - historySteps - 1) ?? []);
-    return some.length === 0 ? {} : sumOf(some);
+    return some.length === 0 ? {} : sumOfLoads(some);
   });
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { rowsOf } from './rows.ts';
+import { usageRowsOf } from './rows.ts';
 import type { InstanceLoad, NodeLoad } from './usage.ts';
 
 function instance(id: string, load: Partial<InstanceLoad>): InstanceLoad {
@@ -14,7 +14,7 @@ function node(nodeId: string, instances: InstanceLoad[], load: Partial<NodeLoad>
 const limit = { resources: { memory_bytes: 1000 } };
 
 test('a service has the sums of its instances, and the limit that one of them is nearest to', () => {
-  const rows = rowsOf('services', [
+  const rows = usageRowsOf('services', [
     node('a', [instance('web-0', { cpu_millicores: 10, memory_bytes: 100, ...limit }), instance('db-0', { cpu_millicores: 300 })]),
     node('b', [instance('web-1', { cpu_millicores: 20, memory_bytes: 950, ...limit })]),
   ]);
@@ -32,7 +32,7 @@ test('a service has the sums of its instances, and the limit that one of them is
 });
 
 test('a sum with an unknown value is unknown, and comes last', () => {
-  const rows = rowsOf('services', [
+  const rows = usageRowsOf('services', [
     node('a', [instance('new-0', { cpu_millicores: 900, ...limit }), instance('new-1', {}), instance('idle-0', { cpu_millicores: 0 })]),
   ]);
   assert.deepEqual(rows, [
@@ -49,14 +49,14 @@ test('nodes and instances are sorted by processor time, then by memory', () => {
     }),
   ];
   assert.deepEqual(
-    rowsOf('nodes', nodes).map(({ instances, node_id, shares }) => [node_id, instances, shares.cpu_millicores]),
+    usageRowsOf('nodes', nodes).map(({ instances, node_id, shares }) => [node_id, instances, shares.cpu_millicores]),
     [
       ['b', 2, undefined],
       ['a', 1, 0.25],
     ],
   );
   assert.deepEqual(
-    rowsOf('instances', nodes).map(({ instance_id, node_id }) => `${instance_id} ${node_id}`),
+    usageRowsOf('instances', nodes).map(({ instance_id, node_id }) => `${instance_id} ${node_id}`),
     ['web-2 b', 'web-1 b', 'web-0 a'],
   );
 });

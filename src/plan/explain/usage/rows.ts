@@ -24,7 +24,7 @@ export interface Row extends Load {
 type Limited = Load & { resources: Resources };
 
 /** Returns the usage rows of a subject, sorted by CPU time, then by memory. */
-export function rowsOf(subject: Subject, nodes: readonly { nodeId: string; load: NodeLoad }[]): Row[] {
+export function usageRowsOf(subject: Subject, nodes: readonly { nodeId: string; load: NodeLoad }[]): Row[] {
   return rowsBy[subject](nodes).sort((a, b) => compare(a, b, 'cpu_millicores') || compare(a, b, 'memory_bytes'));
 }
 
@@ -33,7 +33,7 @@ const rowsBy: Record<Subject, (nodes: readonly { nodeId: string; load: NodeLoad 
     nodes.map(({ nodeId, load }) => ({
       node_id: nodeId,
       instances: load.instances.length,
-      ...sumOf([load]),
+      ...sumOfLoads([load]),
       ...nearestLimits([load]),
       disks: load.disks,
     })),
@@ -44,7 +44,7 @@ const rowsBy: Record<Subject, (nodes: readonly { nodeId: string; load: NodeLoad 
       nodes.flatMap(({ load }) => load.instances),
       ({ service }) => service,
     );
-    return [...all].map(([service, some]) => ({ service, instances: some.length, ...sumOf(some), ...nearestLimits(some) }));
+    return [...all].map(([service, some]) => ({ service, instances: some.length, ...sumOfLoads(some), ...nearestLimits(some) }));
   },
 };
 
@@ -53,7 +53,7 @@ function compare(a: Load, b: Load, name: keyof Load): number {
 }
 
 /** Sums up loads. A value is absent if one of its parts is. */
-export function sumOf(all: readonly Load[]): Load {
+export function sumOfLoads(all: readonly Load[]): Load {
   const sums = loadNames.map((name) => [name, all.reduce((sum, one) => sum + (one[name] ?? Number.NaN), 0)] as const);
   return Object.fromEntries(sums.filter(([, sum]) => !Number.isNaN(sum)));
 }

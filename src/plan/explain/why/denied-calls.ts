@@ -2,7 +2,7 @@
 // Guarantees: pure. A call counts only while no policy decides about it, and only if the node that reports it runs the called service.
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { accessOf, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { decideAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
 
@@ -25,7 +25,7 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
     for (const { denied, last_seen: last, source, target } of calls) {
       // While the calls continue, the node renews their time within `silentMs`.
       if (!denied || nowMs - (parseTimestamp(last) ?? 0) > silentMs || !services.has(source) || !places.has(`${node}/${target}`)) continue;
-      const { allowed, rule } = accessOf({ ...query, target }, source);
+      const { allowed, rule } = decideAccess({ ...query, target }, source);
       if (!allowed && rule.from === 'mesh_access') found.set(`${source} ${target}`, { source, target, node });
     }
   }

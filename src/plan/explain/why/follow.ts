@@ -9,7 +9,7 @@ import type { AnyRecord } from '#model/core/kinds.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
 import { backoffFor, type BackoffRule, crashBackoff } from '#plan/core/backoff.ts';
-import { assignmentOf, type Why } from './parts.ts';
+import { assignmentOfInstance, type Why } from './parts.ts';
 
 /** Failures that the agent retries. */
 const failures: readonly ErrorCode[] = [
@@ -72,12 +72,12 @@ function followNode(why: Why, record: ServiceInstance): void {
   if (at === undefined) return;
   const { changesAtMs = 0, health } = why.context.nodes.get(record.node_id);
   const graceMs = 1000 * timingsOf(why.tables.meta?.record).node_grace_s;
-  const then = fateOf(why, record, (health === 'lost' ? 0 : graceMs) + changesAtMs - why.snapshot.monotonicMs);
+  const then = outlookText(why, record, (health === 'lost' ? 0 : graceMs) + changesAtMs - why.snapshot.monotonicMs);
   why.follow(`node ${record.node_id} counts as failed unless its agent returns${then === undefined ? '' : `; ${then}`}`, at);
 }
 
 /** Describes what the planner does with an instance in `inMs` if its node stays lost. */
-export function fateOf(why: Why, { instance_id: id, service, slot }: ServiceInstance, inMs: number): string | undefined {
+export function outlookText(why: Why, { instance_id: id, service, slot }: ServiceInstance, inMs: number): string | undefined {
   const { actions } = why.planIn(inMs);
   const isOwn = (record: AnyRecord | undefined): boolean =>
     record !== undefined && 'instance_id' in record && 'state' in record && record.service === service && record.slot === slot;
@@ -115,7 +115,7 @@ export function fateOf(why: Why, { instance_id: id, service, slot }: ServiceInst
 
 function followDrain(why: Why, record: ServiceInstance): void {
   const { instance_id: id, node_id: node, reason_code: code, service, state } = record;
-  const assignment = assignmentOf(why, service, id);
+  const assignment = assignmentOfInstance(why, service, id);
   const at = failsAt(why, node);
   if (at !== undefined) why.follow(`node ${node} counts as failed unless its agent returns; ${id} is then deleted`, at);
   if (state === 'gone' || assignment?.desired === 'running' || code === 'driver_off') return;

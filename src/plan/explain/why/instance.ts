@@ -15,16 +15,16 @@ import { editCommand, outputPlace } from '#model/core/commands.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
-import { failsAt, fateOf, followAttempt, followInstance } from './follow.ts';
+import { failsAt, outlookText, followAttempt, followInstance } from './follow.ts';
 import {
-  assignmentOf,
+  assignmentOfInstance,
   brokenSince,
   followPlan,
   invalidRecordReason,
   lastEvent,
-  releaseOf,
-  replaceText,
-  timeOf,
+  releaseCommandOf,
+  replaceAdvice,
+  eventTimeMs,
   type Why,
 } from './parts.ts';
 
@@ -33,7 +33,7 @@ export function explainInstance(why: Why, service: string, id: string): boolean 
   const { answer, context, tables } = why;
   const record = tables.instances.get(service)?.get(id)?.record;
   const broken = (context.invalid.partsOf.get(service) ?? []).filter(({ ids }) => ids['instance_id'] === id);
-  const assignment = assignmentOf(why, service, id);
+  const assignment = assignmentOfInstance(why, service, id);
   if (!record && !assignment && broken.length === 0) return false;
   if (record) {
     answer.desired.push(describeDesired(why, record, assignment));
@@ -159,7 +159,7 @@ const preparing: ReadonlySet<string | undefined> = new Set([undefined, 'certific
 /** Adds a fault that closes the node of an instance that is not ready. Returns whether the instance's own reason adds nothing. */
 function blockFault(why: Why, record: ServiceInstance): boolean {
   const { instance_id: id, node_id: node, reason_code: code, service, state } = record;
-  const { run } = assignmentOf(why, service, id) ?? {};
+  const { run } = assignmentOfInstance(why, service, id) ?? {};
   const fault = run && faultsOf(why.context.nodes.get(node).entry?.record ?? {}, driverOfRun(run)).find(({ closes }) => closes);
   if (!fault || state === 'ready' || code === fault.condition.type || code === 'engine_lost') return false;
   const { details, message, since, type } = fault.condition;
@@ -173,19 +173,19 @@ export function lastCrash({ events }: Why, { instance_id: id }: Pick<ServiceInst
 }
 
 /** Returns the last output of an app that exited, from its event. */
-export function outputOf({ details }: Event): string {
+export function outputOfEvent({ details }: Event): string {
   return String(details?.['output'] ?? '');
 }
 
 function remedyFor(why: Why, { instance_id: id, service }: ServiceInstance, crash: Event): string | undefined {
-  return capabilityRemedy(assignmentOf(why, service, id)?.run, outputOf(crash));
+  return capabilityRemedy(assignmentOfInstance(why, service, id)?.run, outputOfEvent(crash));
 }
 
 /** Adds the last crash of an app that runs again, as its own reason does not show it. Returns whether there is one. */
 function blockCrashed(why: Why, record: ServiceInstance): boolean {
   const { instance_id: id, reason, reason_code: code, state } = record;
   const crash = lastCrash(why, record);
-  const endedMs = crash && timeOf(crash);
+  const endedMs = crash && eventTimeMs(crash);
   if (!crash || endedMs === undefined || (reason !== undefined && code !== 'probe_failed')) return false;
   const stableMs = endedMs + crashBackoff.forgetAfterMs;
   if (stableMs <= why.snapshot.nowMs) return false;
@@ -207,15 +207,15 @@ function timesText(count: number): string {
 /** Returns the subjects that advice on an instance may name. */
 function aboutInstance(why: Why, record: ServiceInstance): Omit<About, 'run'> {
   const { instance_id: id, node_id: node, service } = record;
-  const [edit, release] = [editCommand('service', service), releaseOf(why, record)];
-  return { node, service, instance: `${service}/${id}`, edit, release, output: outputPlace(record), replace: replaceText(why, service) };
+  const [edit, release] = [editCommand('service', service), releaseCommandOf(why, record)];
+  return { node, service, instance: `${service}/${id}`, edit, release, output: outputPlace(record), replace: replaceAdvice(why, service) };
 }
 
 /** Explains an instance whose node's record is deleted, so that the controller does not wait for its agent. */
 function blockDeleted(why: Why, record: ServiceInstance): void {
   const { instance_id: id, node_id: node } = record;
   why.block(id, explain('node_deleted', { node }));
-  const fate = fateOf(why, record, 2000 * timingsOf(why.tables.meta?.record).lease_s);
+  const fate = outlookText(why, record, 2000 * timingsOf(why.tables.meta?.record).lease_s);
   if (fate !== undefined) why.follow(fate, why.soon);
   else if (why.tables.liveness.has(node)) why.follow(`${id} is replaced or removed`, `when the agent of ${node} has stopped too`);
 }
@@ -235,6 +235,6 @@ function blockNode(why: Why, record: ServiceInstance): void {
   why.block(record.instance_id, { reason: 'node_failed', message: text }, { since: lost?.since, retryAt: held, about: { node: node.id } });
   const heldMs = held === undefined ? undefined : parseTimestamp(held);
   if (held === undefined || heldMs === undefined) return;
-  const then = fateOf(why, record, Math.max(0, heldMs - why.snapshot.nowMs) + 1000);
+  const then = outlookText(why, record, Math.max(0, heldMs - why.snapshot.nowMs) + 1000);
   if (then !== undefined) why.follow(`${then}, unless node ${node.id} returns`, held);
 }

@@ -10,7 +10,7 @@ import { editCommand } from '#model/core/commands.ts';
 import { failsAt, followInstance } from './follow.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
-import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseOf, type Why } from './parts.ts';
+import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseCommandOf, type Why } from './parts.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
 import { explainTurn, rebootFailure } from '#plan/reboots/advance.ts';
@@ -134,7 +134,7 @@ function blockDrain(why: Why, view: NodeView): void {
           service: one.service,
           instance: `${one.service}/${one.instance}`,
           edit: editCommand('instance', one.service, one.instance),
-          ...(record && { release: releaseOf(why, record) }),
+          ...(record && { release: releaseCommandOf(why, record) }),
           ...(record?.job && { run: `${one.service}/${record.job.run_id}` }),
         },
         advice: holder.reason === 'no_node' && service ? whyNoNode(why, service)?.advice : undefined,

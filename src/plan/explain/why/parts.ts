@@ -125,7 +125,7 @@ export function shortKey({ tables }: Pick<Why, 'tables'>, key: string): string {
 }
 
 /** Returns when the event last occurred, in ms since 1970. */
-export function timeOf(event: Event): number | undefined {
+export function eventTimeMs(event: Event): number | undefined {
   return parseTimestamp(event.last_at);
 }
 
@@ -134,13 +134,13 @@ export function lastEvent(events: readonly Entry<Event>[], kind: EventKind, id: 
   let last: Event | undefined;
   for (const { record } of events) {
     if (record.kind !== kind || record.id !== id || !reasons.includes(record.reason)) continue;
-    if (!last || (timeOf(record) ?? 0) > (timeOf(last) ?? 0)) last = record;
+    if (!last || (eventTimeMs(record) ?? 0) > (eventTimeMs(last) ?? 0)) last = record;
   }
   return last;
 }
 
 /** Returns the assignment of an instance, on any node. */
-export function assignmentOf({ tables }: Why, service: string, id: string): Assignment | undefined {
+export function assignmentOfInstance({ tables }: Why, service: string, id: string): Assignment | undefined {
   for (const { record } of tables.assignments.get(service)?.values() ?? []) if (record.instance_id === id) return record;
   return undefined;
 }
@@ -153,17 +153,17 @@ export function activeRun({ tables }: Why, job: string): JobRun | undefined {
 
 /** Checks whether only the operator may move the instance. */
 export function isBound(why: Why, { instance_id: id, pinned, service }: ServiceInstance): boolean {
-  return pinned === true || tiesOf(why.context, assignmentOf(why, service, id)).length > 0;
+  return pinned === true || tiesOf(why.context, assignmentOfInstance(why, service, id)).length > 0;
 }
 
 /** Returns the command that lets an instance leave its node, together with the services that share its data. */
-export function releaseOf(why: Why, instance: ServiceInstance): string {
-  const ties = instance.pinned ? [] : tiesOf(why.context, assignmentOf(why, instance.service, instance.instance_id));
+export function releaseCommandOf(why: Why, instance: ServiceInstance): string {
+  const ties = instance.pinned ? [] : tiesOf(why.context, assignmentOfInstance(why, instance.service, instance.instance_id));
   return ties.length > 0 ? releaseVolumeCommand(...ties) : releaseCommand(instance);
 }
 
 /** Returns the advice on replacing a faulty revision. It names `rollout undo` only if there is a revision to roll back to. */
-export function replaceText({ tables }: Why, name: string): string {
+export function replaceAdvice({ tables }: Why, name: string): string {
   const service = tables.services.get(name)?.record;
   const update = failedUpdateOf(tables.statuses.get(name)?.record);
   if (update) return adviceOn(update.type, {}, update.details);

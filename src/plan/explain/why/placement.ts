@@ -14,8 +14,8 @@ import { dataHomeOf } from '#plan/volumes/placement.ts';
 import { nodesWithOldCopy } from '#plan/moves/revert.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand, releaseVolumeCommand, revertCommand } from '#model/core/commands.ts';
-import { activeRun, dependencyAdvice, isBound, releaseOf, type Why } from './parts.ts';
-import { type NodeSearch, refusalsOf, remedyOf } from './remedy.ts';
+import { activeRun, dependencyAdvice, isBound, releaseCommandOf, type Why } from './parts.ts';
+import { type NodeSearch, refusingFilters, remedyOf } from './remedy.ts';
 
 const mostNodes = 10;
 
@@ -24,7 +24,7 @@ export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blo
   const { reason, slot } = blocked;
   const service = why.tables.services.get(name)?.record;
   const bound = slot === undefined ? undefined : boundIn(why, name, slot);
-  const instance = bound && { instance: `${name}/${bound.instance_id}`, release: releaseOf(why, bound) };
+  const instance = bound && { instance: `${name}/${bound.instance_id}`, release: releaseCommandOf(why, bound) };
   const run = activeRun(why, name);
   const none = reason === 'no_node' && service ? whyNoNode(why, service, slot) : undefined;
   const advice = reason === 'waiting_for_dependency' && service ? dependencyAdvice(why, service) : none?.advice;
@@ -78,7 +78,7 @@ export function whyNoNode(
     architectures: why.tables.revisions.get(service.name)?.get(requestedIn(why.tables, service))?.record.image_architectures,
   });
   const search: NodeSearch = { fleet, request, leave: tie?.leave };
-  const refusals = refusalsOf(search);
+  const refusals = refusingFilters(search);
   if ([...refusals.values()].every((filter) => filter === undefined)) return undefined;
   const texts: string[] = [];
   for (const [id, filter] of refusals) {
@@ -97,7 +97,7 @@ export function whyNoNode(
 function tieOf(why: Why, service: Service, slot: number): { node: string; leave: string } | undefined {
   const without = 'start elsewhere without its data';
   const bound = boundIn(why, service.name, slot);
-  if (bound) return { node: bound.node_id, leave: `${without}: ${releaseOf(why, bound)}` };
+  if (bound) return { node: bound.node_id, leave: `${without}: ${releaseCommandOf(why, bound)}` };
   const subject = { service: service.name, slot, run: service.run };
   const home = joinedHomeOf(why.context, subject, dataHomeOf(why.context, subject));
   if (!home || !('node' in home) || home.isOptional) return undefined;

@@ -20,7 +20,7 @@ export interface NodeSearch extends Search {
 }
 
 /** Returns the filter that refuses each node, by node. */
-export function refusalsOf({ fleet, request }: Search): Map<string, PlacementFilter | undefined> {
+export function refusingFilters({ fleet, request }: Search): Map<string, PlacementFilter | undefined> {
   return new Placer(fleet, request).refusals(request);
 }
 
@@ -48,7 +48,7 @@ export function remedyOf(why: Why, search: NodeSearch, refusals: ReadonlyMap<str
   for (const filter of order) {
     const refused = new Set([...refusals].filter(([, by]) => by === filter).map(([id]) => id));
     if (refused.size === 0) continue;
-    const fits = refusalsOf(filters[filter].relax(search));
+    const fits = refusingFilters(filters[filter].relax(search));
     const helped = search.fleet.uses.filter(({ view }) => refused.has(view.id) && fits.get(view.id) === undefined);
     const able = filter === 'resources' ? helped.filter((use) => isLargeEnough(use, search.request)) : helped;
     if (able.length > 0) return adviceOnFilter(why, filter, able, search);

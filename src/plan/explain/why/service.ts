@@ -1,5 +1,5 @@
 // Explains a service.
-import { dependenciesOf, desiredOf, isGlobal, replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { dependenciesOf, desiredOf, isGlobal, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { runOf } from '#model/apps/run.ts';
 import { scheduleOf, serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
@@ -17,7 +17,7 @@ import { explainBackups } from './backups.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './follow.ts';
 import { grantLines } from './grant.ts';
-import { blockInstance, instanceLine, lastCrash, outputOf } from './instance.ts';
+import { blockInstance, instanceLine, lastCrash, outputOfEvent } from './instance.ts';
 import { localNameStates, wildcardNote } from './local-names.ts';
 import { changeFailure, explainChange } from '#plan/databases/change.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
@@ -27,9 +27,9 @@ import {
   blockCertificates,
   brokenSince,
   followPlan,
-  replaceText,
+  replaceAdvice,
   shortKey,
-  timeOf,
+  eventTimeMs,
   timeText,
   activeRun,
   invalidRecordReason,
@@ -152,7 +152,7 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
   const number = isGlobal(service) ? 'on each matching node, 1 instance' : `${replicas} ${replicas === 1 ? 'instance' : 'instances'}`;
   const lines = [`${number} of ${what}, driver ${run.driver}`];
   if (service.stopped) lines.push('stopped until stack start');
-  if (updateOf(service).paused) lines.push('rollouts paused');
+  if (updateSettingsOf(service).paused) lines.push('rollouts paused');
   if (dependenciesOf(service).length > 0) lines.push(`starts after ${dependenciesOf(service).join(', ')}`);
   return lines;
 }
@@ -217,14 +217,14 @@ function blockRollout(why: Why, name: string, { blocked, rollout }: ServiceStatu
       ? 'fix that: the controller then starts the missing instances'
       : `fix that; if the service itself did not change, then run photoncloud-ctl rollout restart ${name}`;
   const crash = lastCrashOf(why, name, revision);
-  const remedy = crash && capabilityRemedy(why.tables.services.get(name)?.record.run, outputOf(crash));
+  const remedy = crash && capabilityRemedy(why.tables.services.get(name)?.record.run, outputOfEvent(crash));
   const made = isHeld ? own.length : Math.max(1, own.length);
   const explained = explain(`rollout_${rollout.state}`, { revision, made, previous: from });
   why.block(
     `service ${name}`,
     { ...explained, message: crash ? `${explained.message}. ${crash.id}: ${crash.message}` : explained.message },
     // It failed at its deadline; `since` of a rollout is its start.
-    { since: deadline, advice: isHeld ? again : remedy, about: { replace: replaceText(why, name), service: name } },
+    { since: deadline, advice: isHeld ? again : remedy, about: { replace: replaceAdvice(why, name), service: name } },
   );
 }
 
@@ -241,22 +241,22 @@ const startReasons: ReadonlySet<string> = new Set([
 /** Adds what prevents a revision from starting after the service returned to the previous one. Returns whether there is an obstacle. */
 function blockPrevious(why: Why, name: string, revision: string): boolean {
   const service = why.tables.services.get(name)?.record;
-  if (!service || placedOf(why, name, revision).length > 0) return false;
+  if (!service || placedInstanceIds(why, name, revision).length > 0) return false;
   // During a rollout, a node may exceed max_per_node by one.
   const { max_per_node: _max, ...placement } = service.placement ?? {};
   return blockStart(why, `revision ${revision}`, { ...service, placement });
 }
 
 /** Returns the ids of a revision's instances from the events, because the instances of a failed revision may be deleted. */
-function placedOf({ events }: Why, name: string, revision: string): string[] {
+function placedInstanceIds({ events }: Why, name: string, revision: string): string[] {
   return events.flatMap(({ record: { details, id, reason, service } }) =>
     service === name && reason === 'placed' && details?.['revision'] === revision ? [id] : [],
   );
 }
 
 function lastCrashOf(why: Why, name: string, revision: string): Event | undefined {
-  const crashes = placedOf(why, name, revision).flatMap((id) => lastCrash(why, { instance_id: id }) ?? []);
-  return crashes.sort((a, b) => (timeOf(a) ?? 0) - (timeOf(b) ?? 0)).at(-1);
+  const crashes = placedInstanceIds(why, name, revision).flatMap((id) => lastCrash(why, { instance_id: id }) ?? []);
+  return crashes.sort((a, b) => (eventTimeMs(a) ?? 0) - (eventTimeMs(b) ?? 0)).at(-1);
 }
 
 function blockStatus(why: Why, name: string, status: ServiceStatus): void {
@@ -316,7 +316,7 @@ function followService(
   }
   const own = context.key('service', name);
   const { followed } = tables.revisions.get(name)?.get(status?.revision ?? '')?.record ?? {};
-  const rollback = !followed?.has_data && (followed?.from !== undefined || (service && updateOf(service).auto_rollback));
+  const rollback = !followed?.has_data && (followed?.from !== undefined || (service && updateSettingsOf(service).auto_rollback));
   for (const { key, reason, message, retryAt } of plan.blocked) {
     const when = timeText(retryAt);
     if (when === undefined) continue;

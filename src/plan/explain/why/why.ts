@@ -25,7 +25,7 @@ import {
   brokenSince,
   type Explanation,
   lastEvent,
-  timeOf,
+  eventTimeMs,
   invalidRecordReason,
   type Why,
   type WhyInput,
@@ -114,7 +114,7 @@ function explainCluster(why: Why): void {
   for (const { record } of tables.controllers.values()) if (record.distrust) why.block('the store', record.distrust);
   if (leader === undefined) {
     const last = Math.max(
-      ...why.events.filter(({ record }) => record.by?.startsWith('controller/')).map(({ record }) => timeOf(record) ?? 0),
+      ...why.events.filter(({ record }) => record.by?.startsWith('controller/')).map(({ record }) => eventTimeMs(record) ?? 0),
     );
     why.block('the cluster', explainCode('no_leader', last > 0 ? { last: timestamp(last) } : {}));
   }
@@ -140,7 +140,7 @@ function historyOf(events: readonly Entry<Event>[], subject: WhySubject): Event[
   const about = events.filter(
     ({ record }) => (record.kind === subject.kind && record.id === id) || (subject.kind === 'service' && record.service === id),
   );
-  about.sort((a, b) => (timeOf(a.record) ?? 0) - (timeOf(b.record) ?? 0) || a.modRevision - b.modRevision);
+  about.sort((a, b) => (eventTimeMs(a.record) ?? 0) - (eventTimeMs(b.record) ?? 0) || a.modRevision - b.modRevision);
   return about.slice(-mostHistory).map(({ record }) => record);
 }
 

@@ -4,7 +4,7 @@
 import { calledName, type CalledPort } from '#model/core/address.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import type { ForwardAuth } from '#model/ingress/route-options.ts';
-import { accessOf, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { publishedAuth } from '#plan/network/sidecars/call-targets.ts';
 
@@ -25,6 +25,6 @@ export function authRefusal(tables: ClusterTables, source: string, auth: Forward
   }
   if (source === target) return undefined;
   const policies = [...tables.policies.values()].map(({ record }) => record);
-  const { allowed, rule } = accessOf({ environment: meta.environment, policies, meshAccess: meshAccessOf(meta), target }, source);
+  const { allowed, rule } = decideAccess({ environment: meta.environment, policies, meshAccess: meshAccessOf(meta), target }, source);
   return allowed ? undefined : refusal(`${describeAccess(rule)} denies it`);
 }

@@ -7,7 +7,7 @@ import { sameJson } from '#model/core/json.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
-import { internalCa, scopeOf } from '#model/secrets/secrets.ts';
+import { internalCa, secretScopeOf } from '#model/secrets/secrets.ts';
 import { currentVersion } from './route-secrets.ts';
 
 type Https = NonNullable<IngressTable['https']>;
@@ -37,7 +37,7 @@ export function settleHttps(context: PlanContext, claims: readonly Claim[], conf
     const route = entry?.record.routes?.[at];
     const tls = route?.tls ?? defaultTls(host, meta?.record.acme);
     const isKnown = route !== undefined && (meta !== undefined || route.tls !== undefined);
-    const secret = route?.tls_secret && { secret: { scope: scopeOf(entry?.record.stack), name: route.tls_secret } };
+    const secret = route?.tls_secret && { secret: { scope: secretScopeOf(entry?.record.stack), name: route.tls_secret } };
     const source = isKnown ? (tls === 'off' ? undefined : { host, tls, ...secret }) : published(host);
     const first = decided.get(host);
     if (!first) decided.set(host, { holder: service, source });

@@ -6,7 +6,7 @@ import type { IngressTable } from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { TableRoute } from '#model/ingress/route-options.ts';
-import { scopeOf, secretKey, secretTitle } from '#model/secrets/secrets.ts';
+import { secretScopeOf, secretKey, secretTitle } from '#model/secrets/secrets.ts';
 import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
 
 export type AccountSource = Partial<Pick<CaddySnapshot, 'running' | 'secrets'>>;
@@ -44,7 +44,7 @@ export function passwordChecks(table: IngressTable, { running, secrets }: Accoun
   let loaded: ReadonlyMap<unknown, object> | undefined;
   return ({ basic_auth: name, id: route, stack }) => {
     if (name === undefined) return undefined;
-    const key = secretKey({ scope: scopeOf(stack), name });
+    const key = secretKey({ scope: secretScopeOf(stack), name });
     const [id, text] = [`photoncloud-${route}-${sha256Hex(key).slice(0, 16)}`, secrets?.get(key)];
     if (text !== undefined) return checkOf(id, text);
     if (!table.secrets?.some((secret) => secretKey(secret) === key)) return { problem: 'it does not exist' };
@@ -61,7 +61,12 @@ export function accountsProblem(caddy: CaddySnapshot): Reason | undefined {
     const check = checkFor(route);
     if (!check || 'handler' in check) continue;
     const { basic_auth: name = '', host, path, stack } = route;
-    return reasonOf('accounts_unusable', { host, path, secret: secretTitle({ scope: scopeOf(stack), name }), problem: check.problem });
+    return reasonOf('accounts_unusable', {
+      host,
+      path,
+      secret: secretTitle({ scope: secretScopeOf(stack), name }),
+      problem: check.problem,
+    });
   }
   return undefined;
 }

@@ -41,14 +41,14 @@ export function lostNodeId(taken: Node | undefined, machineId: string, writerId:
 }
 
 /** Returns the node's record with a new address. */
-export function atAddress(node: Node, ip: string): Node {
+export function nodeAtAddress(node: Node, ip: string): Node {
   return { ...node, ip, ...(node.app_addr === node.ip && { app_addr: ip }) };
 }
 
 /** Returns the record of a node after a machine has taken it over. A machine that is to serve no routes loses that role. */
 export function takenOver(node: Node, { ip, isIngress, machineId }: { ip: string; isIngress: boolean; machineId: string }): Node {
   const roles = isIngress ? undefined : node.roles?.filter((role) => role !== 'ingress');
-  return { ...atAddress(node, ip), machine_id: machineId, ...(roles && { roles }) };
+  return { ...nodeAtAddress(node, ip), machine_id: machineId, ...(roles && { roles }) };
 }
 
 /** Returns the workloads that stop if the restore is confirmed, each as `SERVICE/INSTANCE`. */

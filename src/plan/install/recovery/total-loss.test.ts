@@ -7,7 +7,7 @@ import { nothingReserved } from '#plan/grants/reserved.ts';
 import { planBackups } from '#plan/backups/plan.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { jobOf, serverOf } from '#plan/databases/records.ts';
+import { databaseJobOf, serverOf } from '#plan/databases/records.ts';
 import { marker } from '#model/databases/marker.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 import { clusterTargetOf, restoredContent } from './backups.ts';
@@ -308,7 +308,7 @@ test('a database that is newer than the backup of its server is named until its 
   const main = withData('main', { metadata: { [marker]: 'server' } }, ['data'], 'postgres:17');
   const cluster = new LostCluster('new', [main]);
   const ran = (name: string, id: string): void => {
-    const [job, at] = [jobOf(serverOf(main) ?? assert.fail(), { server: 'main', name }), timestamp(cluster.nowMs)];
+    const [job, at] = [databaseJobOf(serverOf(main) ?? assert.fail(), { server: 'main', name }), timestamp(cluster.nowMs)];
     cluster.put('service', job);
     cluster.put(
       'job-run',

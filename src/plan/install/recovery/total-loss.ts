@@ -18,7 +18,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { allows } from '#plan/placement/rules.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
-import { databasesOn, jobNameOf, serverOf, sqlNameOf, usersOf } from '#plan/databases/records.ts';
+import { databasesOn, jobNameOf, serverOf, sqlNameOf, consumersOfDatabase } from '#plan/databases/records.ts';
 import { marker } from '#model/databases/marker.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { withoutCopies } from '#plan/volumes/copies.ts';
@@ -214,7 +214,7 @@ function newerDatabases(tables: ClusterTables): Shortfall[] {
       if (!ends.some((at) => at > savedAt) || ends.some((at) => at > restoredAt)) return [];
       return {
         name: `database ${sqlNameOf(database)}`,
-        services: usersOf(database, services).map(({ name }) => name),
+        services: consumersOfDatabase(database, services).map(({ name }) => name),
         problem: `it was created, or got a new password, after the backup of ${server.name} from ${savedAt}`,
         advice: `set its password, and create it empty if it is missing: photoncloud-ctl db rotate ${server.name}`,
       };

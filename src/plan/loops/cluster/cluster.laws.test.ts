@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -210,7 +210,7 @@ function takeRollout(cluster: ModelCluster, step: { name: string; image?: string
   const { revision = '' } = cluster.status(step.name)?.rollout ?? {};
   if (canary === undefined && revision)
     cluster.put('service', withPromotion(service, revision, recordedRevisions(cluster.tables, step.name)));
-  if (canary !== undefined && image !== undefined && updateOf(service).order === 'start-first')
+  if (canary !== undefined && image !== undefined && updateSettingsOf(service).order === 'start-first')
     cluster.put('service', { ...service, run: { ...service.run, image }, update: { ...service.update, canary } });
 }
 
@@ -322,7 +322,7 @@ function checked(cluster: ModelCluster, action: ClusterAction): void {
     const was = before.get(service);
     if (!entry?.record.run || !was) continue;
     const now = countsOf(cluster, service);
-    const { canary, max_surge: surge, max_unavailable: unavailable, order } = updateOf(entry.record);
+    const { canary, max_surge: surge, max_unavailable: unavailable, order } = updateSettingsOf(entry.record);
     const replicas = replicasOf(entry.record);
     const counted = now.existing - (order === 'start-first' ? Math.min(replicas, now.draining) : 0);
     if (now.existing > was.existing && action.kind === 'instance_create')

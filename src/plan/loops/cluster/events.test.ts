@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { EventNote } from '#plan/core/event.ts';
-import { type ClusterFindings, eventsOfAction, eventsOfFindings, findingsOf, subjectOf } from './events.ts';
+import { type ClusterFindings, eventsOfAction, eventsOfFindings, findingsOf, eventSubjectOf } from './events.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 /** A cluster that settles as with a real controller, and the events of that time. */
@@ -232,18 +232,18 @@ test('routes are reported as published only with their table', () => {
 
 test('every key has a defined subject, or none', () => {
   const cluster = new ModelCluster();
-  assert.deepEqual(subjectOf(clusterId, cluster.key('job-run', 'backup', 'nightly')), {
+  assert.deepEqual(eventSubjectOf(clusterId, cluster.key('job-run', 'backup', 'nightly')), {
     kind: 'job-run',
     id: 'backup.nightly',
     service: 'backup',
   });
-  assert.deepEqual(subjectOf(clusterId, cluster.key('assignment', 'node-1', 'web', 'web-0')), {
+  assert.deepEqual(eventSubjectOf(clusterId, cluster.key('assignment', 'node-1', 'web', 'web-0')), {
     kind: 'instance',
     id: 'web-0',
     service: 'web',
   });
-  assert.deepEqual(subjectOf(clusterId, cluster.key('ca')), { kind: 'cluster', id: clusterId });
-  assert.deepEqual(subjectOf(clusterId, cluster.key('ingress', 'node-1')), { kind: 'node', id: 'node-1' });
-  assert.equal(subjectOf(clusterId, cluster.key('event', 'node', 'node-1', 'lost')), undefined);
-  assert.equal(subjectOf(clusterId, 'elsewhere'), undefined);
+  assert.deepEqual(eventSubjectOf(clusterId, cluster.key('ca')), { kind: 'cluster', id: clusterId });
+  assert.deepEqual(eventSubjectOf(clusterId, cluster.key('ingress', 'node-1')), { kind: 'node', id: 'node-1' });
+  assert.equal(eventSubjectOf(clusterId, cluster.key('event', 'node', 'node-1', 'lost')), undefined);
+  assert.equal(eventSubjectOf(clusterId, 'elsewhere'), undefined);
 });

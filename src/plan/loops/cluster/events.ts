@@ -118,7 +118,7 @@ const subjectKinds: Readonly<Record<string, EventKind>> = {
 };
 
 /** Returns the subject of events about a key. */
-export function subjectOf(clusterId: string, key: string): Pick<EventNote, 'kind' | 'id' | 'service'> | undefined {
+export function eventSubjectOf(clusterId: string, key: string): Pick<EventNote, 'kind' | 'id' | 'service'> | undefined {
   const parsed = parseKey(clusterId, key);
   const kind = parsed && subjectKinds[parsed.kind];
   if (!kind) return undefined;
@@ -133,7 +133,7 @@ export function subjectOf(clusterId: string, key: string): Pick<EventNote, 'kind
 }
 
 function subjectNotes(tables: ClusterTables, key: string, explained: Explained, cause: string): EventNote[] {
-  const subject = subjectOf(tables.clusterId, key);
+  const subject = eventSubjectOf(tables.clusterId, key);
   return subject ? [{ ...subject, ...explained, cause }] : [];
 }
 
@@ -325,13 +325,13 @@ export function eventsOfFindings(tables: ClusterTables, before: ClusterFindings 
       notes.push({ ...cluster, ...explain(code, { changes: acts.map(({ reason }) => reason) }) });
   if (before?.invalid.size === 0 && now.invalid.size === 0) return notes;
   for (const key of [...now.invalid.keys()].sort()) {
-    const subject = subjectOf(tables.clusterId, key);
+    const subject = eventSubjectOf(tables.clusterId, key);
     const broken = tables.invalid.get(key);
     if (subject && broken && before?.invalid.get(key) !== now.invalid.get(key))
       notes.push({ ...subject, ...explainReason(invalidReason(broken)) });
   }
   for (const key of [...(before?.invalid.keys() ?? [])].sort()) {
-    const subject = subjectOf(tables.clusterId, key);
+    const subject = eventSubjectOf(tables.clusterId, key);
     if (subject && !now.invalid.has(key)) notes.push({ ...subject, ...explain('mended', { key }) });
   }
   return notes;

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { LastKnownRecords } from '#plan/core/cluster/last-known.ts';
@@ -160,7 +160,7 @@ test('after any manual deletion, also during a rollout, at most max_unavailable 
       const check = (what: string): void => {
         for (const { instance_id: id, state } of cluster.instances('web')) if (state === 'ready') everReady.add(id);
         const service = cluster.tables.services.get('web')?.record ?? serviceWith('app:1');
-        const least = replicasOf(service) - updateOf(service).max_unavailable;
+        const least = replicasOf(service) - updateSettingsOf(service).max_unavailable;
         const count = serving(cluster, 'web', everReady);
         assert.ok(count >= least, `${count} serve after ${what}; at least ${least} must`);
       };

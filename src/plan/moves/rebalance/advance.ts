@@ -1,7 +1,7 @@
 // Carries out the steps of a rebalance: marks an instance for replacement as a drain does, or starts a move of data. Pure.
 // Guarantees: all progress is in the record. A service has one step under way, which begins only if all its instances are ready, no mass
 // loss holds, and the target still suits it. A step without data ends within twice the deadline of a rollout, and the drain of its instance.
-import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Rebalance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -11,11 +11,11 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { type InstanceView, servicePartsOf } from '#plan/apps/instances/instance-views.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
-import { groupOf } from '#plan/moves/group.ts';
+import { groupOfSlot } from '#plan/moves/group.ts';
 import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/move-record.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { explainStep, isOpen, type RebalanceStep, servicesOfStep } from '#plan/volumes/rebalance-step.ts';
-import { dataUnitOf, hasReplicas, type Settled, settledService, targetsOf, type Unit, unitOf, whyStays } from './units.ts';
+import { dataUnitOf, hasReplicas, type Settled, settledService, targetNodesOf, type Unit, slotUnitOf, whyStays } from './units.ts';
 
 /** One pass over the steps. */
 interface Pass {
@@ -73,7 +73,7 @@ function enter({ context }: Pass, step: RebalanceStep, state: NonNullable<Rebala
 /** Returns when a step times out in its current state; 0 before its turn. */
 function deadlineOf({ snapshot }: PlanContext, { service, since = '' }: RebalanceStep): number {
   const sinceMs = parseTimestamp(since);
-  return sinceMs === undefined ? 0 : sinceMs + 1000 * updateOf(snapshot.tables.services.get(service)?.record ?? {}).deadline_s;
+  return sinceMs === undefined ? 0 : sinceMs + 1000 * updateSettingsOf(snapshot.tables.services.get(service)?.record ?? {}).deadline_s;
 }
 
 // ---------------------------------------------------------------- before its start
@@ -92,7 +92,7 @@ function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
   const unit = unitFor(pass, step, (name) => settled.get(name) ?? `${name} has no replicas`);
   if (typeof unit === 'string') return enter(pass, step, 'skipped', unit);
   const survey = { context, moves: context.moves.underWay.filter(isBeforeSwitch), placers: new Map() };
-  if (targetsOf(survey, unit, 'as-good').some(({ view }) => view.id === step.to)) return start(pass, step, unit);
+  if (targetNodesOf(survey, unit, 'as-good').some(({ view }) => view.id === step.to)) return start(pass, step, unit);
   // A previous step may make the room.
   return pass.busy.size > 0 ? step : enter(pass, step, 'skipped', `node ${step.to} no longer suits it`);
 }
@@ -101,13 +101,13 @@ function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
 function unitFor({ context, rebalance }: Pass, step: RebalanceStep, find: (service: string) => Settled | string): Unit | string {
   const elsewhere = `it is no longer on node ${step.from}`;
   if (step.data_of) {
-    const group = groupOf(context.snapshot.tables, step, step.from);
+    const group = groupOfSlot(context.snapshot.tables, step, step.from);
     return group ? dataUnitOf(context, group, rebalance.move_options, find) : elsewhere;
   }
   const of = find(step.service);
   if (typeof of === 'string') return of;
   const view = of.views.get(step.slot);
-  return view?.node.id === step.from ? (whyStays(context, of, view) ?? unitOf(context, of, step.slot)) : elsewhere;
+  return view?.node.id === step.from ? (whyStays(context, of, view) ?? slotUnitOf(context, of, step.slot)) : elsewhere;
 }
 
 function start(pass: Pass, step: RebalanceStep, { group, members }: Unit): RebalanceStep {
@@ -128,7 +128,7 @@ function followInstance(pass: Pass, step: RebalanceStep): RebalanceStep {
   const { context } = pass;
   const service = context.snapshot.tables.services.get(step.service)?.record;
   if (!service || !hasReplicas(service)) return enter(pass, step, 'skipped', `${step.service} has no replicas`);
-  const { instances } = servicePartsOf(context, step.service, 1000 * updateOf(service).min_ready_s);
+  const { instances } = servicePartsOf(context, step.service, 1000 * updateSettingsOf(service).min_ready_s);
   const previous = instances.find(({ id }) => id === step.instance_id);
   const successor = instances.find((view) => view !== previous && view.record.slot === step.slot && !view.isEnding && view.available);
   if (successor && (!previous || previous.failedWithNode)) {

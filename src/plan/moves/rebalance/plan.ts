@@ -8,7 +8,17 @@ import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import { type Group, groupsOn } from '#plan/moves/group.ts';
 import { isBeforeSwitch, movesOf, newMove, slotName } from '#plan/volumes/move-record.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
-import { dataUnitOf, hasReplicas, type Settled, settledService, type Survey, targetsOf, type Unit, unitOf, whyStays } from './units.ts';
+import {
+  dataUnitOf,
+  hasReplicas,
+  type Settled,
+  settledService,
+  type Survey,
+  targetNodesOf,
+  type Unit,
+  slotUnitOf,
+  whyStays,
+} from './units.ts';
 
 export interface RebalanceRequest {
   /** Absent: all. */
@@ -74,7 +84,7 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
       continue;
     }
     for (const [slot, view] of [...of.views].sort(([a], [b]) => b - a)) {
-      const [unit, problem] = [unitOf(context, of, slot), whyStays(context, of, view)];
+      const [unit, problem] = [slotUnitOf(context, of, slot), whyStays(context, of, view)];
       const group = groups.get(`${unit.node} ${slotName({ service: name, slot })}`);
       const together = group && dataUnitOf(context, group, options, find);
       if (group && typeof together === 'object') dataUnits.set(group, together);
@@ -115,13 +125,13 @@ function loadOf({ context }: Search, { node }: Unit): number {
 }
 
 function betterNode(search: Search, unit: Unit): string | undefined {
-  return targetsOf(search, unit, 'better').find((use) => isNew(search, unit, use))?.view.id;
+  return targetNodesOf(search, unit, 'better').find((use) => isNew(search, unit, use))?.view.id;
 }
 
 function emptierNode(search: Search, unit: Unit): string | undefined {
   const most = loadOf(search, unit) - unit.members.length;
   const isEmptier = (use: NodeUse): boolean => use.instances < most && isNew(search, unit, use);
-  return search.context.fleet().uses.some(isEmptier) ? targetsOf(search, unit, 'as-good').find(isEmptier)?.view.id : undefined;
+  return search.context.fleet().uses.some(isEmptier) ? targetNodesOf(search, unit, 'as-good').find(isEmptier)?.view.id : undefined;
 }
 
 /** Checks whether a unit may go to a node: never back to one that it left, as preferences may conflict, and with data only once. */

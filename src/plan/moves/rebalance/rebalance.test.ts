@@ -1,7 +1,7 @@
 // What a rebalance moves, and how the controller carries it out. The last test has its laws.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { updateOf } from '#model/apps/defaults.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -259,7 +259,7 @@ test('a rebalance does all its steps within the budgets, no slot returns to a no
       cluster.settle(500, () => {
         for (const service of services) {
           const { name, replicas = 1, run } = service;
-          const { max_surge: surge, order } = updateOf(service);
+          const { max_surge: surge, order } = updateSettingsOf(service);
           const least =
             run?.volumes && withData ? replicas - 1 : order === 'start-first' || run?.volumes ? replicas : Math.max(1, replicas - 1);
           assert.ok(cluster.serving(name) >= least, `${name} has ${cluster.serving(name)} serving instances`);

@@ -1,7 +1,7 @@
 // What a rebalance may move, and which nodes suit it. A unit is one slot, or all slots that move with some data.
 // Guarantees: a unit without data moves while its service answers all calls. The placer alone decides whether a node fits, and whether it
 // suits a service better.
-import { replicasOf, updateOf } from '#model/apps/defaults.ts';
+import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { claimedPortsOf } from '#model/network/ports.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
@@ -60,7 +60,7 @@ export function settledService(context: PlanContext, name: string): Settled | st
 }
 
 /** Returns the unit that moves one slot, without its data. */
-export function unitOf(context: PlanContext, of: Settled, slot: number): Unit {
+export function slotUnitOf(context: PlanContext, of: Settled, slot: number): Unit {
   const architectures = nextRevisionOf(context.snapshot.tables, of.service)?.image_architectures;
   const request = placementRequestOf(of.service, of.spec, {
     slot,
@@ -89,7 +89,7 @@ export function whyStays(context: PlanContext, of: Settled, view: InstanceView):
   const subject = { service: service.name, slot: view.record.slot ?? 0, run: spec.run };
   if (mayHaveData || dataHomeOf(context, subject, { node: view.node.id, run: spec.run })) return 'its volumes may get data on its node';
   if (context.joinedWith(service.name).length > 0) return 'it runs together with another service (run.join)';
-  const { max_surge: surge, max_unavailable: spare, order } = updateOf(service);
+  const { max_surge: surge, max_unavailable: spare, order } = updateSettingsOf(service);
   const isNeeded = of.views.size < 2 || spare < 1;
   return (order === 'stop-first' || surge === 0) && isNeeded ? 'it would stop before its successor starts' : undefined;
 }
@@ -111,7 +111,7 @@ export function dataUnitOf(
     const view = of.views.get(slot);
     const fixed = view && whyFixed(of, view);
     if (fixed !== undefined) return fixed;
-    for (const { request } of unitOf(context, of, slot).members) {
+    for (const { request } of slotUnitOf(context, of, slot).members) {
       // The others of the group arrive with it.
       const affinities = request.affinities.filter((other) => !group.slots.some((one) => one.service === other.service));
       members.push({ of, request: { ...request, affinities } });
@@ -130,7 +130,7 @@ export interface Survey {
 }
 
 /** Returns the nodes that can take a unit and are worse for no service, best first. `better`: each must be better for a service of it. */
-export function targetsOf(survey: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
+export function targetNodesOf(survey: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
   const { context } = survey;
   const found = alternativesOf(survey, unit, degree);
   const source = context.fleet().use(unit.node);

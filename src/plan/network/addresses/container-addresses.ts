@@ -70,13 +70,13 @@ export function needsOtherAddress({ memory, unit }: Pick<LocalInstance, 'memory'
 }
 
 /** Returns the range of a bridge's addresses for containers; the first and the last address of a subnet are reserved. */
-function hostsOf({ subnet }: UnitNetwork): { first: number; count: number } {
+function hostRangeOf({ subnet }: UnitNetwork): { first: number; count: number } {
   const { base, prefix } = parseSubnet(subnet) ?? { base: 0, prefix: 32 };
   return { first: base + 1, count: Math.max(0, addressCountOf(prefix) - 2) };
 }
 
 function isHostOf(network: UnitNetwork, address: string): boolean {
-  const { first, count } = hostsOf(network);
+  const { first, count } = hostRangeOf(network);
   const at = numberOfAddress(address) - first;
   return at >= 0 && at < count && address !== network.gateway;
 }
@@ -86,7 +86,7 @@ function isHostOf(network: UnitNetwork, address: string): boolean {
  * rarely gets the address of the last one that was removed.
  */
 function freeAddress(network: UnitNetwork, name: string, taken: ReadonlySet<string>, refused: string | undefined): string | undefined {
-  const { first, count } = hostsOf(network);
+  const { first, count } = hostRangeOf(network);
   const start = refused === undefined ? Number.parseInt(sha256Hex(name).slice(0, 8), 16) : (numberOfAddress(refused) || first) - first + 1;
   for (let step = 0; step < count; step++) {
     const address = addressOfNumber(first + ((start + step) % count));

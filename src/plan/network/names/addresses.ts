@@ -112,7 +112,7 @@ function unreadableTest({ names, range, unknownSince = Number.POSITIVE_INFINITY,
 }
 
 /** Returns how many names can have an address: the network's first and last address and the DNS server's are reserved. */
-export function capacityOf({ size }: ServiceRange): number {
+export function addressCapacityOf({ size }: ServiceRange): number {
   return size - 3;
 }
 
@@ -142,7 +142,7 @@ function create({ addresses, namings, range, unreadable }: AddressFacts, names: 
   const all = [...addresses.map(({ record }) => record.address), ...unreadable.keys()];
   const used = new Set(all.filter((address) => isUsable(range, address)).map(numberOfAddress));
   for (const name of names) {
-    if (used.size >= capacityOf(range)) to.unaddressed.set(name, 'full');
+    if (used.size >= addressCapacityOf(range)) to.unaddressed.set(name, 'full');
     else {
       const number = freeAddress(range, name, used);
       used.add(number);
@@ -154,7 +154,7 @@ function create({ addresses, namings, range, unreadable }: AddressFacts, names: 
 
 /** Returns the first free address from the hash of the name on, so that a name usually gets the same address again. */
 function freeAddress(range: ServiceRange, name: string, used: ReadonlySet<number>): number {
-  const count = capacityOf(range);
+  const count = addressCapacityOf(range);
   let at = Number.parseInt(sha256Hex(name).slice(0, 12), 16) % count;
   while (used.has(range.first + 2 + at)) at = (at + 1) % count;
   return range.first + 2 + at;

@@ -6,7 +6,7 @@ import { explain, type Explained } from '#model/explain/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { type AddressFacts, capacityOf, decideAddresses, type Naming } from './addresses.ts';
+import { type AddressFacts, addressCapacityOf, decideAddresses, type Naming } from './addresses.ts';
 import { nameAccessOf } from '#plan/grants/reserved.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';
@@ -15,8 +15,8 @@ import { accessBeyond } from '#plan/grants/host-access.ts';
 export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, Explained> {
   const { addresses, invalid, meta } = snapshot.tables;
   const broken = [...invalid.values()].filter(({ kind }) => kind === 'service-address').map(({ key }) => key);
-  const isFull = addresses.size + broken.length >= capacityOf(serviceRangeOf(meta?.record));
-  const facts = isFull || broken.length > 0 ? factsOf(snapshot, snapshot.nowMs) : undefined;
+  const isFull = addresses.size + broken.length >= addressCapacityOf(serviceRangeOf(meta?.record));
+  const facts = isFull || broken.length > 0 ? addressFactsOf(snapshot, snapshot.nowMs) : undefined;
   if (!facts) return new Map();
   const reasons = {
     full: explain('addresses_used_up', { range: meta?.record.service_range ?? defaultServiceRange }),
@@ -26,12 +26,12 @@ export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, 
 }
 
 /** Collects the facts for deciding about addresses; undefined if the service range is unknown. */
-export function factsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): AddressFacts | undefined {
+export function addressFactsOf(snapshot: ClusterSnapshot, confirmedNowMs: number): AddressFacts | undefined {
   const { tables, nowMs } = snapshot;
   if (!tables.meta) return undefined;
   const broken = [...tables.invalid.values()];
   const unknown = broken.filter(({ kind }) => kind === 'service' || kind === 'policy').map(({ createRevision }) => createRevision);
-  const names = namesOf(tables);
+  const names = namesToAddress(tables);
   addListeningPorts(tables, names);
   const unreadable = new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : [])));
   return {
@@ -73,7 +73,7 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
 }
 
 /** Returns all services, their extra ports (`back:9443`) and the names that records mention, each with its lowest create_revision. */
-function namesOf({ policies, services }: ClusterTables): Map<string, number> {
+function namesToAddress({ policies, services }: ClusterTables): Map<string, number> {
   const names = new Map<string, number>();
   const add = (name: string, revision: number): void => {
     if (revision < (names.get(name) ?? Number.POSITIVE_INFINITY)) names.set(name, revision);
@@ -99,7 +99,7 @@ const mostAddressesOfService = 128;
 /** Adds the ports that nodes report. They get new addresses only from the first half of the range, so that services still get theirs. */
 function addListeningPorts({ addresses, instances, meta, services }: ClusterTables, names: Map<string, number>): void {
   const owned = Map.groupBy(addresses.values(), ({ record }) => record.service);
-  let free = capacityOf(serviceRangeOf(meta?.record)) / 2 - addresses.size;
+  let free = addressCapacityOf(serviceRangeOf(meta?.record)) / 2 - addresses.size;
   for (const [service, { createRevision, record }] of [...services].sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (!hasEveryPort(record)) continue;
     const own = new Set(owned.get(service)?.map((one) => calledName(one.record)));

@@ -8,11 +8,11 @@ import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import { decideAddresses } from './addresses.ts';
-import { factsOf } from './facts.ts';
+import { addressFactsOf } from './facts.ts';
 
 /** Plans the writes of address records, as one transaction for each service. */
 export function planAddresses(snapshot: ClusterSnapshot): ClusterAction[] {
-  const facts = factsOf(snapshot, confirmedNowMs(snapshot));
+  const facts = addressFactsOf(snapshot, confirmedNowMs(snapshot));
   if (!facts) return [];
   const { creations, releases, renewals, deletions } = decideAddresses(facts);
   const byName = new Map<string, ClusterAction>();

@@ -74,18 +74,20 @@ export function dnsOf({ names, packetFilter }: Seen, run: Run): Pick<UnitSpec, '
   const { path, text } = packetFilter?.resolvConf ?? {};
   return {
     ...(names && { dns: [names.dns] }),
-    ...(names && path !== undefined && text !== undefined && !hasOwn(run) && !hasSettings(run) && { resolvConf: path }),
+    ...(names && path !== undefined && text !== undefined && !hasOwnResolvConf(run) && !hasDnsSettings(run) && { resolvConf: path }),
   };
 }
 
 /** Returns the resolv.conf for a container that joins a network. Without it, Docker would mount the file of all containers, writable. */
 export function joinedResolvConfOf(run: Run, { resolvConf }: Pick<Unit, 'resolvConf'> = {}): Pick<UnitSpec, 'resolvConf'> {
-  return run.join?.network && resolvConf !== undefined && !hasOwn(run) ? { resolvConf } : {};
+  return run.join?.network && resolvConf !== undefined && !hasOwnResolvConf(run) ? { resolvConf } : {};
 }
 
 /** Checks whether the container has the file of a previous data directory: without that file, it would start without a DNS server. */
 export function isResolvConfLost({ packetFilter }: Seen, { run }: { run?: Run }, { resolvConf }: Unit): boolean {
-  return packetFilter !== undefined && resolvConf !== undefined && resolvConf !== packetFilter.resolvConf.path && !hasOwn(run ?? {});
+  return (
+    packetFilter !== undefined && resolvConf !== undefined && resolvConf !== packetFilter.resolvConf.path && !hasOwnResolvConf(run ?? {})
+  );
 }
 
 /** Returns the services with running containers that ask another DNS server than the sidecar, because names were off at their creation. */
@@ -98,17 +100,17 @@ export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
     const unit = units.find(({ labels }) => labels.service === service && labels.instance === id);
     if (unit?.state !== 'running' || unit.resolvConf !== undefined || unit.dns?.includes(names.dns)) return false;
     const isHere = run.network === 'host' || networkOf(snapshot, service)?.bridge !== undefined;
-    return isHere && needsMesh(snapshot, assignment) && !hasOwn(run);
+    return isHere && needsMesh(snapshot, assignment) && !hasOwnResolvConf(run);
   };
   return [...new Set(assignments.filter(isNameless).map(({ service }) => service))].sort();
 }
 
 /** Checks whether a service has DNS settings, or may write some, as VPN clients do. Docker must then write the file, and relay queries. */
-function hasSettings({ dns = [], dns_options: options = [], dns_search: search = [], network, sandbox }: Run): boolean {
+function hasDnsSettings({ dns = [], dns_options: options = [], dns_search: search = [], network, sandbox }: Run): boolean {
   return [...dns, ...options, ...search].length > 0 || (network === undefined && sandbox?.cap_add?.includes('NET_ADMIN') === true);
 }
 
 /** Checks whether the service mounts its own /etc/resolv.conf. */
-function hasOwn(run: Run): boolean {
+function hasOwnResolvConf(run: Run): boolean {
   return networkFilesOf(run).includes('/etc/resolv.conf');
 }

@@ -3,7 +3,7 @@
 // through this node, and no other network can use an address of the mesh as its source. WireGuard's own packets stay out of the tunnel,
 // in which they would circle.
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
-import { isForwarding, othersOf, type WireguardState } from '#plan/network/wireguard/interface.ts';
+import { isForwarding, otherPeersOf, type WireguardState } from '#plan/network/wireguard/interface.ts';
 import { chain, quoted, replacement, set } from './syntax.ts';
 
 /** Without the prefix of the agents' own tables. */
@@ -12,7 +12,7 @@ export const wireguardTable = 'photoncloud-wireguard';
 /** Renders a script that replaces the whole table in one transaction. Its first chain runs before Docker translates published ports. */
 export function wireguardRules(state: WireguardState): string {
   const { address, open, range } = state;
-  const nodes = [address, ...othersOf(state).flatMap((peer) => (peer.type === 'node' ? [peer.address] : []))];
+  const nodes = [address, ...otherPeersOf(state).flatMap((peer) => (peer.type === 'node' ? [peer.address] : []))];
   const name = quoted(wireguardInterface);
   return replacement(wireguardTable, [
     set('nodes', 'ipv4_addr', nodes),

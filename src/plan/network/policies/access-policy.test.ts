@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import type { MTLSPolicy } from '#model/core/generated.ts';
-import { type Access, type AccessQuery, accessOf, describeAccess, meshAccessOf } from './access-policy.ts';
+import { type Access, type AccessQuery, decideAccess, describeAccess, meshAccessOf } from './access-policy.ts';
 import { accessQueries, isOpen, mayCall } from '#plan/network/policies/testing/policies.ts';
 
 /** Policies as `source → target access`. The position is the policy's id and age: the last is the newest. */
@@ -16,7 +16,7 @@ function queryOf(meshAccess: Access, ...rules: string[]): AccessQuery {
   return { environment: 'prod', policies, target: 'back', meshAccess };
 }
 
-describe('accessOf', () => {
+describe('decideAccess', () => {
   const anonymous = undefined;
   const published = { targetService: { has_routes: true } };
   const rows: [string, AccessQuery, string | undefined, boolean, string][] = [
@@ -98,7 +98,7 @@ describe('accessOf', () => {
   ];
   for (const [name, query, source, allowed, rule] of rows) {
     it(name, () => {
-      const found = accessOf(query, source);
+      const found = decideAccess(query, source);
       assert.deepEqual([found.allowed, describeAccess(found.rule)], [allowed, rule]);
     });
   }
@@ -110,8 +110,8 @@ describe('accessOf', () => {
   it('agrees with a minimal second implementation', () => {
     fc.assert(
       fc.property(accessQueries, ({ source, ...query }) => {
-        assert.equal(accessOf(query, source).allowed, mayCall(query, source));
-        assert.equal(accessOf(query, undefined).allowed, isOpen(query));
+        assert.equal(decideAccess(query, source).allowed, mayCall(query, source));
+        assert.equal(decideAccess(query, undefined).allowed, isOpen(query));
       }),
       { numRuns: 3000 },
     );

@@ -18,7 +18,7 @@ import {
 
 export type Access = NonNullable<ClusterMeta['mesh_access']>;
 
-/** The input of `accessOf`. */
+/** The input of `decideAccess`. */
 export interface AccessQuery extends PolicyScope {
   /** The cluster's default. */
   meshAccess: Access;
@@ -43,7 +43,7 @@ export function meshAccessOf(meta: Pick<ClusterMeta, 'mesh_access'> | undefined)
 }
 
 /** Decides whether a caller may call the target. `source`: the service in its certificate; undefined if it has no identity. */
-export function accessOf(query: AccessQuery, source: string | undefined): AccessDecision {
+export function decideAccess(query: AccessQuery, source: string | undefined): AccessDecision {
   const decision = decide(query, source ?? anyService);
   if (source !== undefined || !decision.allowed) return decision;
   const services = namedSources(query, ({ access }) => access === 'deny').filter((name) => name !== peopleCaller);

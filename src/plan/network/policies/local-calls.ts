@@ -1,7 +1,7 @@
 // Decides which calls may stay in the kernel of one machine, for the agent and photoncloud-ctl. Pure.
 // Guarantees: a call that the sidecars would refuse, or for which a policy or the target asks for TLS, never does.
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
-import { accessOf, type AccessQuery } from './access-policy.ts';
+import { decideAccess, type AccessQuery } from './access-policy.ts';
 import { resolvePolicy } from './mtls-policy.ts';
 
 /** Checks whether the service asks for something that only sidecars do. */
@@ -15,7 +15,7 @@ export function mayCallLocally(query: Omit<AccessQuery, 'targetService'>, source
   const { mode, rule, speaks } = resolvePolicy({ ...query, source, targetService: undefined });
   if (rule.from === 'policy' && mode === 'strict') return false;
   // Otherwise the same call would be allowed or refused depending on the placement.
-  return accessOf(query, speaks === 'mtls' ? source : undefined).allowed;
+  return decideAccess(query, speaks === 'mtls' ? source : undefined).allowed;
 }
 
 /** Returns the ready instances of a service; empty unless all are on one node. */

@@ -3,7 +3,7 @@
 // if both read the same records and neither overrides its mode. Callers pass an unreadable Service as 'unknown', never as undefined.
 import type { TargetSpec } from '#model/network/call-target.ts';
 import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
-import { accessOf, type AccessQuery } from './access-policy.ts';
+import { decideAccess, type AccessQuery } from './access-policy.ts';
 import { anyService, type DecidingPolicy, decidingPolicy, describePolicy, mostSpecific, namedSources } from './policy-order.ts';
 
 /** How a connection is secured: certificates of both sides, of the callee only, or no TLS. */
@@ -81,7 +81,7 @@ export function resolvePolicy(query: PolicyQuery): Resolution {
   if (targetService?.mtls_required) return fill(rowOfMode.mtls, environment, { from: 'service_flag' });
   const standard = standardOf(environment, settings);
   // With less, no caller would have an identity, and the target's sidecar would refuse all.
-  const needsIdentity = standard.speaks !== 'mtls' && targetService?.mesh_mode !== 'none' && !accessOf(query, undefined).allowed;
+  const needsIdentity = standard.speaks !== 'mtls' && targetService?.mesh_mode !== 'none' && !decideAccess(query, undefined).allowed;
   return needsIdentity ? fill(rowOfMode.mtls, environment, { from: 'access' }) : standard;
 }
 

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import type { MTLSPolicy, SeenCalls } from '#model/core/generated.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
 import { timestamp } from '#model/core/time.ts';
-import { accessOf } from './access-policy.ts';
+import { decideAccess } from './access-policy.ts';
 import { dayMs, latestCalls, mostCalls, nextReport, reportEveryMs, silentMs } from './seen-calls.ts';
 import { suggestPolicies, type SuggestionFacts } from './suggested-policies.ts';
 
@@ -84,7 +84,7 @@ describe('suggested policies', () => {
     assert.deepEqual(suggested(seen), ['front → back n1,n2', 'back → db n1', 'ingress → front n2']);
     const policies = suggestPolicies(seen).policies.map((one) => one.policy);
     const allowed = (source: string, target: string): boolean =>
-      accessOf({ environment: 'prod', policies, meshAccess: 'deny', target }, source).allowed;
+      decideAccess({ environment: 'prod', policies, meshAccess: 'deny', target }, source).allowed;
     assert.deepEqual(
       ['front', 'back', 'db', 'ingress']
         .flatMap((source) => ['front', 'back', 'db'].map((target) => allowed(source, target) && `${source} ${target}`))

@@ -5,7 +5,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { MTLSPolicy, SeenCalls } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { reservedService } from '#model/network/rules.ts';
-import { type AccessQuery, accessOf } from './access-policy.ts';
+import { type AccessQuery, decideAccess } from './access-policy.ts';
 import { anyService } from './policy-order.ts';
 import { dayMs, reportEveryMs, silentMs } from './seen-calls.ts';
 
@@ -36,7 +36,7 @@ export function suggestPolicies(facts: SuggestionFacts): Suggestions {
   const found: Suggestions = { policies: [], anonymous: [], incomplete: incompleteNodes(facts) };
   for (const { source, target, nodes } of recentCalls(facts)) {
     const isAnonymous = source === anyService;
-    const { allowed, rule } = accessOf({ ...facts, target, meshAccess: 'deny' }, isAnonymous ? undefined : source);
+    const { allowed, rule } = decideAccess({ ...facts, target, meshAccess: 'deny' }, isAnonymous ? undefined : source);
     if (allowed || (!isAnonymous && rule.from === 'policy')) continue;
     if (isAnonymous) {
       found.anonymous.push({ target, nodes });

@@ -15,7 +15,7 @@ import {
   localAddress,
   needsMesh,
   networkOf,
-  ownPortOf,
+  portNeededByCluster,
   portOf,
 } from '#plan/network/addresses/service-addresses.ts';
 import { instanceKey, instanceName, meshKey, type NewPort, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
@@ -92,7 +92,7 @@ function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePor
   const [configured, inUse] = [localAddressesIn(file?.config), addressesInUse(snapshot, meshKey(service))];
   const stateOf = (port: number): NodePort['state'] => {
     // The rules for a port of the sidecar would silence the cluster's program there.
-    if (snapshot.ownPorts?.has(port) && ownPortOf(snapshot, assignment) !== undefined) return 'refused';
+    if (snapshot.ownPorts?.has(port) && portNeededByCluster(snapshot, assignment) !== undefined) return 'refused';
     if (inUse.includes(hostPort(address, port))) return 'refused';
     return (file && !file.config) || configured.includes(hostPort(address, port)) ? 'claimed' : 'new';
   };

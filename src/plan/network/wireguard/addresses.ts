@@ -54,6 +54,6 @@ export function assignAddress(range: string, { unreadable, valid }: Peers, peer:
 }
 
 /** Returns the hosts of URLs, without brackets. */
-export function hostsOf(urls: readonly string[]): string[] {
+export function hostsOfUrls(urls: readonly string[]): string[] {
   return urls.flatMap((url) => URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? []);
 }

@@ -38,12 +38,12 @@ export const isConnected = (peer: ObservedPeer | undefined, nowMs: number): bool
   peer !== undefined && peer.handshakeMs > 0 && nowMs - peer.handshakeMs < connectedForMs;
 
 /** Returns the WireGuard state of a node that has just joined. */
-export function firstState(range: string, address: string, peers: Peer[], relays: string[]): WireguardState {
+export function firstWireguardState(range: string, address: string, peers: Peer[], relays: string[]): WireguardState {
   return { range, address, peers, relays, seen: {}, open: { tcp: [], udp: [] } };
 }
 
 /** Returns the other peers. Skips handwritten records that are outside the range or repeat a key: the lower address keeps that key. */
-export function othersOf({ address, peers, range }: WireguardState): Peer[] {
+export function otherPeersOf({ address, peers, range }: WireguardState): Peer[] {
   const keys = new Set(peers.flatMap((peer) => (peer.address === address ? [peer.public_key] : [])));
   return peers.filter((peer) => isInRange(range, peer.address) && !keys.has(peer.public_key) && keys.add(peer.public_key));
 }
@@ -54,7 +54,7 @@ export function isForwarding({ address, peers, relays }: WireguardState): boolea
 }
 
 /** Returns the members of the store, except this node. */
-export const otherMembers = (state: WireguardState): Peer[] => othersOf(state).filter(({ address }) => state.relays.includes(address));
+export const otherMembers = (state: WireguardState): Peer[] => otherPeersOf(state).filter(({ address }) => state.relays.includes(address));
 
 /** Returns the message and advice for users if none of these members responds. WireGuard is silent to a key that it does not know. */
 export function cutOffFrom(members: readonly Peer[]): { message: string; advice: string } {
@@ -78,7 +78,7 @@ function relayOf(state: WireguardState, observed: ObservedPeers, nowMs: number):
  */
 export function allowedAddresses(state: WireguardState, observed: ObservedPeers, nowMs: number): Map<string, string[]> {
   const relay = relayOf(state, observed, nowMs);
-  const others = othersOf(state);
+  const others = otherPeersOf(state);
   const devices = Map.groupBy(
     others.filter(({ type }) => type === 'device'),
     ({ via }) => via,
@@ -101,7 +101,7 @@ export function allowedAddresses(state: WireguardState, observed: ObservedPeers,
 export function planPeers(state: WireguardState, observed: ObservedPeers, nowMs: number, redial: boolean): string[][] {
   const allowed = allowedAddresses(state, observed, nowMs);
   const removals = [...observed.keys()].filter((key) => !allowed.has(key)).map((key) => ['peer', key, 'remove']);
-  const changes = othersOf(state).flatMap(({ endpoint: ip, public_key: key, type }) => {
+  const changes = otherPeersOf(state).flatMap(({ endpoint: ip, public_key: key, type }) => {
     const [addresses, found] = [allowed.get(key), observed.get(key)];
     if (!addresses) return [];
     const recorded = ip === undefined ? undefined : endpointAt(ip);

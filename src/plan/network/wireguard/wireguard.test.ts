@@ -7,7 +7,7 @@ import { assignAddress } from './addresses.ts';
 import {
   allowedAddresses,
   cutOffFrom,
-  firstState,
+  firstWireguardState,
   type ObservedPeer,
   otherMembers,
   planPeers,
@@ -29,7 +29,7 @@ const node = (number: number): Peer => ({
 });
 const device: Peer = { address: at(5), type: 'device', name: 'laptop', public_key: 'k5', via: at(2) };
 const peers = [node(1), node(2), node(3), node(4), device];
-const stateOf = (own: number) => firstState(range, at(own), peers, [at(1), at(2)]);
+const stateOf = (own: number) => firstWireguardState(range, at(own), peers, [at(1), at(2)]);
 const connected = (...numbers: number[]): Map<string, ObservedPeer> =>
   new Map(numbers.map((number) => [`k${number}`, { endpoint: '198.51.100.1:4000', allowed: [], handshakeMs: nowMs - 1000 }]));
 const allowed = (own: number, ...numbers: number[]) => Object.fromEntries(allowedAddresses(stateOf(own), connected(...numbers), nowMs));
@@ -74,7 +74,7 @@ test('whichever direct paths exist, and also with a lost member, each node reach
       // As WireGuard does, for the destination of a packet and for its source: the peer with the longest prefix.
       const peerOf = (own: number, other: number): number => {
         const observed = connected(...live.filter((one) => hasPath(own, one)));
-        const table = [...allowedAddresses(firstState(range, at(own), all, [at(1), at(2)]), observed, nowMs)];
+        const table = [...allowedAddresses(firstWireguardState(range, at(own), all, [at(1), at(2)]), observed, nowMs)];
         const [key] =
           table.find(([, cidrs]) => cidrs.includes(`${at(other)}/32`)) ?? table.find(([, cidrs]) => cidrs.includes(range)) ?? [];
         return Number(key?.slice(1));
@@ -92,7 +92,7 @@ test('whichever direct paths exist, and also with a lost member, each node reach
 });
 
 test('a peer is first dialled where it was last seen, and without a connection in turn there and at its recorded endpoint', () => {
-  const state = firstState(range, at(1), [node(1), node(3)], [at(1)]);
+  const state = firstWireguardState(range, at(1), [node(1), node(3)], [at(1)]);
   state.seen = seenEndpoints(state, connected(3), nowMs);
   const plan = (observed: Map<string, ObservedPeer>, atMs: number): string => planPeers(state, observed, atMs, true).flat().join(' ');
   assert.equal(plan(new Map(), nowMs), `peer k3 endpoint 198.51.100.1:4000 allowed-ips ${at(3)}/32 persistent-keepalive 25`);

@@ -160,9 +160,10 @@ function readyRecords(model: Model): { key: string; record: ServiceInstance }[] 
     .map((entry) => ({ key: entry.key, record: { ...entry.record, state: 'ready' } }));
 }
 
+/** Encodes what the controller writes for these actions, with their run specs. */
 function groupsOf(actions: readonly ClusterAction[]): WriteGroup[] {
-  return actions.map((action) => ({
-    writes: action.writes.map((write) => ({ key: write.key, expect: 0, ...(write.record ? { value: encodeRecord(write.record) } : {}) })),
+  return [...runSpecWritesOf(actions).map((spec) => [spec]), ...actions.map(({ writes }) => writes)].map((writes) => ({
+    writes: writes.map(({ key, record }) => ({ key, expect: 0, ...(record && { value: encodeRecord(record) }) })),
   }));
 }
 

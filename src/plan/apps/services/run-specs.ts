@@ -3,7 +3,7 @@
 // names it, or may name it.
 import { specIdOf } from '#model/apps/revision.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
-import type { Assignment, RunSpec } from '#model/core/generated.ts';
+import type { RunSpec } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -28,9 +28,9 @@ export function planRunSpecs(context: PlanContext): void {
 
 /** Adds the id of its run spec to the write of an assignment, and to the action what the id needs. Any other write stays as it is. */
 function withSpecId(context: PlanContext, action: ClusterAction, write: RecordWrite, named: Set<string>): RecordWrite {
-  const { clusterId, specs } = context.snapshot.tables;
-  const assignment = write.record as Assignment | undefined;
-  if (!assignment?.run || parseKey(clusterId, write.key)?.kind !== 'assignment') return write;
+  const { specs } = context.snapshot.tables;
+  const assignment = write.record && 'managed' in write.record ? write.record : undefined;
+  if (!assignment?.run) return write;
   const { node_id, run, service } = assignment;
   const spec: RunSpec = { node_id, service, spec_id: specIdOf(run), run };
   const key = context.key('run-spec', node_id, service, spec.spec_id);

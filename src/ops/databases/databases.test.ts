@@ -152,9 +152,8 @@ test('a rotation changes no current version itself, completes after its command 
   assert.ok((await context.store.list('')).kvs.every(({ value }) => !value.includes(password)));
 });
 
-test("an operator's rotation keeps an app with host access within its grant", async () => {
+test("an app with host access gets its first database, and stays within its grant after an operator's rotation", async () => {
   const context = await start();
-  await apply(context, appOf('web'));
   const sources = sourcesOf(appOf('web', { run: { image: 'app:1', network: 'host' } }));
   const needed = await ops.applyDocuments(context, { sources }).catch((thrown: unknown) => thrown);
   assert.ok(needed instanceof GrantNeeded);

@@ -7,7 +7,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Grant, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
-import type { SecretVersionId } from '#model/secrets/secrets.ts';
+import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { checkClaims, checkQuotas, checkServers } from './admission.ts';
@@ -23,6 +23,8 @@ import {
   type ServiceChange,
   termsAfter,
 } from '#plan/apps/services/grant-changes.ts';
+import { requestedDatabasesOf, urlSecretOf } from '#plan/databases/records.ts';
+import { withVersions } from '#plan/secrets/versions.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
@@ -94,7 +96,12 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
     const isStored = own.some((one) => one.isStored);
     const isOwn = options.hasDocuments === true && !isStored && own.some(({ kind }) => kind === 'service');
     const asks = verdict === 'ask' && !(isOwn && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
-    if (!mayGrant || asks) plan.requests.push({ ...requestOf(change), ...(isStored && { is_stored: true }) });
+    if (!mayGrant || asks)
+      plan.requests.push({
+        ...requestOf(change),
+        id: requestOf(withoutNewPasswords(change, own)).id,
+        ...(isStored && { is_stored: true }),
+      });
     plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
   }
   const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');
@@ -202,6 +209,13 @@ async function checkDocument(records: GrantRecords, change: ServiceChange, own: 
     where: `grant/${after.name}`,
     expected,
   });
+}
+
+/** Returns the change without the versions of new database URLs: the call that carries the confirmation draws their passwords again. */
+function withoutNewPasswords(change: ServiceChange, own: readonly Subject[]): ServiceChange {
+  const urls = requestedDatabasesOf(change.after).map((database) => secretKey(urlSecretOf(database)));
+  const drawn = own.flatMap(({ supplied = [] }) => supplied.map(secretKey)).filter((key) => urls.includes(key));
+  return { ...change, after: withVersions(change.after, (used) => (drawn.includes(secretKey(used)) ? '' : undefined)) };
 }
 
 function requestOf(change: ServiceChange): AccessRequest {

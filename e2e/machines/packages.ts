@@ -69,8 +69,9 @@ export async function unpackBase(machine: Shell): Promise<void> {
 /** Writes /srv/VERSION.deb, another release of the same code, after `unpackBase`. `first`: code that a program runs before its own. */
 export async function buildVariant(machine: Shell, version: string, newFormat: number, first: Record<string, string> = {}): Promise<void> {
   const inserts = Object.entries(first).map(([program, code]) => `sed -i ${quote(`2a ${code}`)} photoncloud-${program}`);
+  // The bundler may break a line at any of these places.
   await machine.must(`cp -al /srv/base /srv/tree; cd /srv/tree/usr/lib/photoncloud
-    sed -i -E 's/formatVersion=${formatVersion}\\b/formatVersion=${newFormat}/; s/\\{version:"${ownVersion}"\\}/{version:"${version}"}/' $(ls photoncloud-* | grep -v node)
+    sed -i -z -E 's/formatVersion=\\n?${formatVersion}\\b/formatVersion=${newFormat}/; s/\\{\\n?version:\\n?"${ownVersion}"\\n?\\}/{version:"${version}"}/' $(ls photoncloud-* | grep -v node)
     sed -i 's/"${ownVersion}/"${version}/g; s/"format":${formatVersion}/"format":${newFormat}/' release.json
     ${inserts.join('\n')}
     cd /srv; sed -i 's/^Version: .*/Version: ${version}/' tree/DEBIAN/control

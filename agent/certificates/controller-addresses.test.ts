@@ -52,7 +52,15 @@ test('if the configured controller is dead, a node gets its certificate from one
     assert.deepEqual(known.apis(), [dead]);
     await assert.rejects(signer.sign({ csrPem }), { code: 'api_unreachable' });
     known.follow(store, 'demo', { clock: systemClock, random: systemRandom, log });
-    const record = { controller_id: 'c-2', api: [signing.api], ca_ids: ['0123'], version: '1' };
+    const record = {
+      controller_id: 'c-2',
+      api: [signing.api],
+      master_key_ids: [],
+      endpoints: [],
+      node_addresses: [],
+      ca_ids: ['0123'],
+      version: '1',
+    };
     await store.transact([], [{ type: 'put', key: keyOf('demo', 'controller', 'c-2'), value: JSON.stringify(record) }]);
     await waitFor('the second controller', () => known.apis().length === 2);
     assert.match((await signer.sign({ csrPem })).certPem, /BEGIN CERTIFICATE/);

@@ -63,7 +63,16 @@ function createBed(t: TestContext, hasCommand = true) {
     });
   let running = start();
   t.after(() => running.close());
-  const record = (): Controller => ({ controller_id: 'c', api: [], ca_ids: [], version: '1', ...(backup && { backup }) });
+  const record = (): Controller => ({
+    controller_id: 'c',
+    api: [],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    ca_ids: [],
+    version: '1',
+    ...(backup && { backup }),
+  });
   return {
     clock,
     world,

@@ -361,7 +361,16 @@ describe('records', () => {
     await etcd.etcdctl('put', key, JSON.stringify(rest));
     assert.deepEqual(await reasons(), []);
     const distrust = explain('uid_lost', { uid: uid ?? '', epoch: 0 });
-    const controller = { controller_id: 'c-1', api: [], ca_ids: [], version: '1', distrust };
+    const controller = {
+      controller_id: 'c-1',
+      api: [],
+      master_key_ids: [],
+      endpoints: [],
+      node_addresses: [],
+      ca_ids: [],
+      version: '1',
+      distrust,
+    };
     await etcd.etcdctl('put', keyOf(ctl.cluster, 'controller', 'c-1'), JSON.stringify(controller));
     assert.match(await ctl.ok(['status']), /store: uid_lost: the meta record has lost the uid/);
     await etcd.etcdctl('put', keyOf(ctl.cluster, 'service', 'web'), JSON.stringify({ name: 'web', ports: { http: 80 }, protocol: 'http' }));

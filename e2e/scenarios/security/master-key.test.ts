@@ -107,7 +107,15 @@ test('during a rotation, every secret can be set and read', async () => {
 test('after the command and both controllers are killed in a rotation, the controllers finish it', async () => {
   const { current: old } = await record();
   // A controller that never gets the key keeps the rotation from ending before the kill.
-  const late = { controller_id: 'late', api: ['https://127.0.0.1:1'], ca_ids: [], version: '0' };
+  const late = {
+    controller_id: 'late',
+    api: ['https://127.0.0.1:1'],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    ca_ids: [],
+    version: '0',
+  };
   await done(['put', 'controller', 'late', '--force'], JSON.stringify(late));
   const [command, ...first] = commandOf('ctl');
   const rotation = startProgram(cluster.scratch, {

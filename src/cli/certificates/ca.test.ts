@@ -143,7 +143,16 @@ test('rotate-ca refuses a directory that no controller uses, unless the signing 
   const { context, dir, caDir, record, put } = await bed();
   await initCa(context, { caDir });
   const caId = signingCa(await record())?.ca_id ?? '';
-  const controller = { controller_id: 'c-1', name: 'ops-1:1', api: [], ca_ids: [caId], version: '1' };
+  const controller = {
+    controller_id: 'c-1',
+    name: 'ops-1:1',
+    api: [],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    ca_ids: [caId],
+    version: '1',
+  };
   await put('controller', controller, 'c-1');
   const elsewhere = join(dir, 'elsewhere');
   await assert.rejects(rotateCa(context, { caDir: elsewhere }), { where: elsewhere, message: new RegExp(`${caId}.*ops-1:1`), exitCode: 2 });
@@ -163,7 +172,20 @@ test('--status names what the rotation waits for; --finish skips lost nodes, but
   printed();
   assert.equal(await ctl(context, 'cert', 'rotate-ca', '--status'), 0);
   assert.match(printed(), /step 1 of 2.* \(for 0s\)\nwaits for:\n  no running controller has a CA directory\n$/);
-  await put('controller', { controller_id: 'c-1', name: 'ops-1:1', api: [], ca_ids: [issuing ?? ''], version: '1' }, 'c-1');
+  await put(
+    'controller',
+    {
+      controller_id: 'c-1',
+      name: 'ops-1:1',
+      api: [],
+      master_key_ids: [],
+      endpoints: [],
+      node_addresses: [],
+      ca_ids: [issuing ?? ''],
+      version: '1',
+    },
+    'c-1',
+  );
   await put('node', { node_id: 'n1', ip: '10.0.0.1', state: 'active' }, 'n1');
   const live = { session: 's', agent_uid: 'u', machine_id: 'm', boot_id: 'b', version: '1' };
   await putWithLease(context.store, keyOf('demo', 'liveness', 'n1'), live);

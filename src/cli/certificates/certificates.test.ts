@@ -168,7 +168,16 @@ test('renew revokes after some minutes, so that owners get replacements first, a
   await ctl(context, 'cert', 'revoke', 'service/web', '--node', 'n1', '--reason', 'x', '--no-reissue');
   await assert.rejects(ctl(context, 'cert', 'renew', 'service/web'), /no controller of cluster demo is running/);
   assert.equal((await revoked(context)).length, 1, 'without a controller that signs, nothing is revoked');
-  const controller = { controller_id: 'c-1', name: 'ops', api: ['https://10.0.0.1:8443'], ca_ids: ['issuing'], version: '1' };
+  const controller = {
+    controller_id: 'c-1',
+    name: 'ops',
+    api: ['https://10.0.0.1:8443'],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    ca_ids: ['issuing'],
+    version: '1',
+  };
   await putAs(context, keyOf('demo', 'controller', 'c-1'), controller);
   await ctl(context, 'cert', 'renew', 'service/web', '--node', 'n1');
   assert.match(context.printed.out, /1 certificate renewed; the old ones stay revoked, and their owners get new ones again\n$/);

@@ -17,7 +17,15 @@ const authorities = [
   { ca_id: 'root', role: 'root', fingerprint_sha256: rootPrint, state: 'published', not_after: expires, since },
   { ca_id: 'issuing', role: 'issuing', root_id: 'root', fingerprint_sha256: issuingPrint, state: 'signing', not_after: expires, since },
 ];
-const controller = (id: string, api: string[], caId = 'issuing') => ({ controller_id: id, api, ca_ids: [caId], version: '0.1.0' });
+const controller = (id: string, api: string[], caId = 'issuing') => ({
+  controller_id: id,
+  api,
+  master_key_ids: [],
+  endpoints: [],
+  node_addresses: [],
+  ca_ids: [caId],
+  version: '0.1.0',
+});
 
 async function cluster(options: Parameters<typeof testContext>[0] = {}): Promise<TestContext> {
   const context = testContext(options);

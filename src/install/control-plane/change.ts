@@ -194,7 +194,7 @@ const rotation = 'docs/control-plane.md#replace-the-ca';
 async function controllerHosts(context: InstallContext): Promise<string[]> {
   const records = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
   const addressesIn = (urls: string[]): string[] => urls.map((url) => URL.parse(url)?.hostname ?? '').filter((host) => isIPv4(host));
-  return records.flatMap(({ api, endpoints = [] }) => addressesIn(addressesIn(api).length > 0 ? api : endpoints.slice(0, 1)));
+  return records.flatMap(({ api, endpoints }) => addressesIn(addressesIn(api).length > 0 ? api : endpoints.slice(0, 1)));
 }
 
 /** Waits for the controllers of the `running` members, and lists the members. */

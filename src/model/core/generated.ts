@@ -2364,7 +2364,7 @@ export interface Controller {
    *
    * @maxItems 32
    */
-  master_key_ids?: MasterKeyId[];
+  master_key_ids: MasterKeyId[];
   /**
    * Endpoints of the store. Agents and `photoncloud-ctl` learn new members from them.
    *
@@ -2372,13 +2372,13 @@ export interface Controller {
    *
    * Items: URL.
    */
-  endpoints?: string[];
+  endpoints: string[];
   /**
    * Addresses from which the nodes connect. Agents admit them in ufw.
    *
    * @maxItems 100000
    */
-  node_addresses?: Ip[];
+  node_addresses: Ip[];
   /**
    * How the store and the cluster's CAs trust each other, as this controller sees it; absent without TLS.
    */

@@ -100,7 +100,12 @@ class Story {
   /** Every controller gets all generations. */
   copy(): void {
     const caIds = Array.from({ length: this.generations }, (_, at) => `ca-${at}`).slice(-16);
-    for (const name of ['one', 'two']) this.cluster.put('controller', { controller_id: name, api: [], ca_ids: caIds, version: '1' }, name);
+    for (const name of ['one', 'two'])
+      this.cluster.put(
+        'controller',
+        { controller_id: name, api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: caIds, version: '1' },
+        name,
+      );
   }
 
   live(id: string): void {

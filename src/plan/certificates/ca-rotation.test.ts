@@ -30,7 +30,11 @@ class Rotating extends ModelCluster {
   }
 
   controller(name: string, ...caIds: string[]): void {
-    this.put('controller', { controller_id: `c-${name}`, name, api: [], ca_ids: caIds, version: '1' }, `c-${name}`);
+    this.put(
+      'controller',
+      { controller_id: `c-${name}`, name, api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: caIds, version: '1' },
+      `c-${name}`,
+    );
   }
 
   trust(id: string, ...roots: string[]): void {
@@ -191,7 +195,17 @@ test('the operator can finish a rotation although a finished job has a certifica
 test("an etcd under the cluster's CA must trust the next CA before it signs, and use it before the old one retires", () => {
   const cluster = new Rotating([]);
   const seen = (takes: string[], shows: string[]): void => {
-    const record = { controller_id: 'c-one', name: 'one', api: [], ca_ids: ['ca-a', 'ca-b'], version: '1', store: { takes, shows } };
+    const record = {
+      controller_id: 'c-one',
+      name: 'one',
+      api: [],
+      master_key_ids: [],
+      endpoints: [],
+      node_addresses: [],
+      ca_ids: ['ca-a', 'ca-b'],
+      version: '1',
+      store: { takes, shows },
+    };
     cluster.put('controller', record, 'c-one');
   };
   seen(['ca-a'], ['root-a']);

@@ -30,7 +30,6 @@ test('rules for a previous address and for everyone go after the new ones, and t
 
 test('without a controller or a trusted store, no rule is deleted', () => {
   assert.deepEqual(plan({ controllers: [] }, ...current), []);
-  assert.deepEqual(plan({ controllers: [{ api: controller.api }] }, ...current), []);
   assert.deepEqual(plan({ isTrusted: false }, own(rule('10.0.0.1')), own(rule('10.0.0.9'))), [rule('10.0.0.2')]);
 });
 

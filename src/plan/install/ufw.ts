@@ -38,7 +38,7 @@ export function planUfw(facts: UfwFacts, added: string): string[][] {
   const desired = desiredRules(facts);
   // ufw would replace a rule of the owner that differs only in its action or its comment.
   const present = new Set([...added.matchAll(/^ufw \w+ (?:log\S* )?(.+?)(?: comment '.*')?$/gm)].map(([, rest]) => `allow ${rest}`));
-  const isKnown = facts.isTrusted && facts.controllers.some(({ node_addresses: addresses }) => addresses !== undefined);
+  const isKnown = facts.isTrusted && facts.controllers.length > 0;
   const stale = isKnown ? ownUfwRules(added).filter((rule) => namesClosedPort(rule) && !desired.includes(rule)) : [];
   return [
     ...desired.filter((rule) => !present.has(rule)).map((rule) => [...rule.split(' '), 'comment', ufwComment]),
@@ -59,8 +59,8 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node }: UfwFacts):
   const ports = [...(hasStore ? [installPorts.store] : []), ...(apiPort ? [apiPort] : []), from === to ? from : `${from}:${to}`];
   const rule = (source: string, open: readonly (number | string)[]): string =>
     `allow from ${source} to any port ${open.map(String).sort(byFirstPort).join()} proto tcp`;
-  const hosts = controllers.flatMap(({ api, endpoints = [] }) => [...api, ...endpoints]).map((url) => URL.parse(url)?.hostname ?? '');
-  const addresses = [...hosts, ...controllers.flatMap((one) => one.node_addresses ?? [])]
+  const hosts = controllers.flatMap(({ api, endpoints }) => [...api, ...endpoints]).map((url) => URL.parse(url)?.hostname ?? '');
+  const addresses = [...hosts, ...controllers.flatMap((one) => one.node_addresses)]
     .flatMap((host) => normalizedIp(host.replace(/^\[|\]$/g, '')) ?? [])
     .filter((ip) => addressKindOf(ip) === 'unicast');
   // The table of the mesh keeps devices from these ports, and other networks from its addresses.

@@ -13,7 +13,11 @@ function begin(fields: Partial<Node> = {}): ModelCluster {
   cluster.put('node', { node_id: 'a', ip: own, ...fields });
   cluster.put('node', { node_id: 'b', ip: `::ffff:${other}` });
   const api = [`https://${controller}:9443`, 'https://172.17.0.1:9443'];
-  cluster.put('controller', { controller_id: 'c', api, ca_ids: [], version: '1' }, 'c');
+  cluster.put(
+    'controller',
+    { controller_id: 'c', api, master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: [], version: '1' },
+    'c',
+  );
   cluster.live('a');
   return cluster;
 }

@@ -45,7 +45,7 @@ export const keysInUse = ({ current, previous }: MasterKeys): string[] => [curre
 export const neededKeys = (record: MasterKeys): string[] => [keysInUse(record), record.next ?? []].flat();
 export const isSealed = ({ sealed = [] }: MasterKeys, id: string): boolean => sealed.includes(id);
 
-const holds = ({ master_key_ids: ids = [] }: Controller, id: string): boolean => ids.includes(id);
+const holds = ({ master_key_ids: ids }: Controller, id: string): boolean => ids.includes(id);
 const nameOf = ({ controller_id: id, name = id }: Controller): string => name;
 /** Selects the controllers with an API. One without a CA directory has none, and needs no key. */
 const withApi = (controllers: readonly Controller[]): Controller[] => controllers.filter(({ api }) => api.length > 0);

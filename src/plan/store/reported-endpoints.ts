@@ -11,7 +11,7 @@ export function reportedEndpoints(
   current: readonly string[],
   controllers: readonly Pick<Controller, 'api' | 'endpoints'>[],
 ): string[] | undefined {
-  const reported = [...new Set(controllers.flatMap(({ endpoints = [] }) => endpoints))];
+  const reported = [...new Set(controllers.flatMap(({ endpoints }) => endpoints))];
   if (!reported.some((endpoint) => current.includes(endpoint))) return undefined;
   const running = new Set(controllers.flatMap(({ api }) => api.map(hostOf)));
   const rank = (endpoint: string): number => (running.has(hostOf(endpoint)) ? 0 : 2) + (endpoint === current[0] ? 0 : 1);

@@ -22,6 +22,9 @@ export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'controller', 'c'), {
     controller_id: 'c',
     api: ['https://10.0.0.2:8443'],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
     ca_ids: caIds,
     version: '1',
   });

@@ -14,7 +14,15 @@ export const tour: Tour = async (ops, context) => {
   const node = { address: '10.212.0.1', type: 'node', name: 'one', public_key: key('a'), endpoint: '203.0.113.7' };
   await putAs(context, keyOf('demo', 'peer', node.address), node);
   const api = ['https://10.212.0.1:8443', 'https://203.0.113.7:8443'];
-  await putAs(context, keyOf('demo', 'controller', 'c'), { controller_id: 'c', api, ca_ids: [], version: '1' });
+  await putAs(context, keyOf('demo', 'controller', 'c'), {
+    controller_id: 'c',
+    api,
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    ca_ids: [],
+    version: '1',
+  });
   for (const wrong of [{ publicKey: node.public_key }, { publicKey: 'short' }, { name: 'My laptop' }])
     await assert.rejects(ops.addDevice(context, { ...laptop, ...wrong }), { code: 'invalid_argument' });
   const { address, dashboards, via } = await ops.addDevice(context, laptop);

@@ -9,7 +9,15 @@ export const tour: Tour = async (ops, cluster) => {
   const [old, id] = ['a'.repeat(16), 'b'.repeat(16)];
   const share = shareText({ keyId: id, data: '1'.repeat(66) });
   const context: KeysContext = { ...cluster, askAboutKey: () => Promise.resolve({ key_id: id, shares: [share], shares_needed: 2 }) };
-  const controller = { controller_id: 'c-1', api: ['https://10.0.0.1:8443'], ca_ids: [], version: '1' };
+  const controller = {
+    controller_id: 'c-1',
+    api: ['https://10.0.0.1:8443'],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    ca_ids: [],
+    version: '1',
+  };
   const put = async (record: object, ids: string[]): Promise<void> => {
     await putAs(context, keyOf('demo', 'master-keys'), record);
     await putAs(context, keyOf('demo', 'controller', 'c-1'), { ...controller, master_key_ids: ids });

@@ -9,7 +9,15 @@ const invalid = { code: 'invalid_argument' };
 export const tour: Tour = async (ops, context) => {
   const facts = (id: string) => ({ ca_id: id, fingerprint_sha256: 'a'.repeat(64), not_after: '2036-01-01T00:00:00Z' });
   await ops.addFirstCa(context, { root: facts('root'), issuing: facts('issuing') });
-  const controller = { controller_id: 'c', api: ['https://10.0.0.2:8443'], ca_ids: ['issuing'], version: '1' };
+  const controller = {
+    controller_id: 'c',
+    api: ['https://10.0.0.2:8443'],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    ca_ids: ['issuing'],
+    version: '1',
+  };
   await putAs(context, keyOf('demo', 'controller', 'c'), controller);
   const { token_id: token, controllers } = await ops.createToken(context, { ttlMs: 1000, uses: 1 });
   assert.deepEqual(controllers, controller.api);

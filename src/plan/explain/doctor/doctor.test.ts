@@ -110,7 +110,9 @@ function well(): Facts {
       },
       revoked: { value: [] },
       nodes: { value: [node('node-1'), node('node-2'), node('node-3')] },
-      controllers: { value: [{ controller_id: 'c-1', api: [], ca_ids: [], version: '1' }] },
+      controllers: {
+        value: [{ controller_id: 'c-1', api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: [], version: '1' }],
+      },
       alive: { value: new Set(['node-1', 'node-2']) },
       issued: { value: [issued('web', 'node-1', 'b'), issued('web', 'node-2', 'c'), issued('web', 'node-3', 'd', { expires_at: at(-1) })] },
       nodeCertificates: { value: [bound('node-1', 'a'), bound('node-2', 'e')] },
@@ -441,7 +443,9 @@ describe('doctor', () => {
         'a store that a controller does not trust',
         ({ store }) => {
           const distrust = explain('older_state', { epoch: 3 });
-          set(store.controllers, [{ controller_id: 'c-1', api: [], ca_ids: [], version: '1', distrust }]);
+          set(store.controllers, [
+            { controller_id: 'c-1', api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: [], version: '1', distrust },
+          ]);
         },
         ['store_trust', 'fail', /restored from an older state/, /raise epoch above 3: photoncloud-ctl edit cluster/],
       ],

@@ -38,7 +38,7 @@ export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts):
       result: problem.code === 'sealed' ? 'warn' : 'fail',
     })),
   );
-  const having = controllers.value.filter(({ master_key_ids: ids = [] }) => ids.length > 0);
+  const having = controllers.value.filter(({ master_key_ids: ids }) => ids.length > 0);
   return checkFindings('master_key', troubles, having.length, 'the controllers have the master key of secrets');
 }
 

@@ -100,7 +100,16 @@ test('a failed run is a problem until a later one succeeds', () => {
 test('an almost full store, a failed backup and a member of the store without its controller are problems', () => {
   const cluster = running();
   const [first, second] = ['node-1', 'node-2'].map((id) => cluster.node(id)?.ip);
-  const controller = { controller_id: 'c', api: [`https://${first}:8443`], ca_ids: [], version: '1', backup: { failed: 'copy' as const } };
+  const controller = {
+    controller_id: 'c',
+    api: [`https://${first}:8443`],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    ca_ids: [],
+    version: '1',
+    backup: { failed: 'copy' as const },
+  };
   cluster.put('controller', controller, 'c');
   const access = { isOn: true, isFull: false, version: '3.6.0', peerUrls: [`https://${second}:2380`] };
   assert.deepEqual(lines(cluster, { access }), ['warning cluster backup_failed']);
@@ -117,7 +126,19 @@ test('a host name of the dashboard that no node serves is a problem', () => {
   assert.match(lines(cluster).join(), /cluster dashboard_unserved$/);
   const node = cluster.node('node-1') ?? assert.fail();
   cluster.put('node', { ...node, roles: ['ingress'] });
-  cluster.put('controller', { controller_id: 'c', api: [`https://${node.ip}:7443`], ca_ids: [], version: '1' }, 'c');
+  cluster.put(
+    'controller',
+    {
+      controller_id: 'c',
+      api: [`https://${node.ip}:7443`],
+      master_key_ids: [],
+      endpoints: [],
+      node_addresses: [],
+      ca_ids: [],
+      version: '1',
+    },
+    'c',
+  );
   rounds(cluster);
   assert.doesNotMatch(lines(cluster).join(), /dashboard_unserved/);
 });

@@ -793,7 +793,19 @@ test('a missing certificate shows why controllers refuse it', () => {
   const found = obstacle(ask(cluster, 'service', ['web'], { events: [failed] }), 'certificate_pending');
   assert.match(found.message, /has no certificate for web yet: https:\/\/c:8443 does not answer/);
   assert.match(found.advice, /^start a controller with the CA directory/);
-  cluster.put('controller', { controller_id: 'c-1', api: ['https://d:8443'], ca_ids: ['0123'], version: '1' }, 'c-1');
+  cluster.put(
+    'controller',
+    {
+      controller_id: 'c-1',
+      api: ['https://d:8443'],
+      master_key_ids: [],
+      endpoints: [],
+      node_addresses: [],
+      ca_ids: ['0123'],
+      version: '1',
+    },
+    'c-1',
+  );
   const known = obstacle(ask(cluster, 'service', ['web'], { events: [failed] }), 'certificate_pending');
   assert.match(known.advice, new RegExp(`^check that ${node} reaches a controller that signs: https://d:8443; see .* why node/${node}$`));
 });

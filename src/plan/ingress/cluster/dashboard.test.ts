@@ -11,7 +11,11 @@ function serving() {
   const ipOf = (id: string): string => cluster.node(id)?.ip ?? '';
   const putController = (id: string, members: string[]): void => {
     const endpoints = members.map((member) => `https://${ipOf(member)}:2379`);
-    cluster.put('controller', { controller_id: id, api: [`https://${ipOf(id)}:7443`], ca_ids: [], endpoints, version: '1' }, id);
+    cluster.put(
+      'controller',
+      { controller_id: id, api: [`https://${ipOf(id)}:7443`], master_key_ids: [], node_addresses: [], ca_ids: [], endpoints, version: '1' },
+      id,
+    );
   };
   for (const id of ['n1', 'n2']) putController(id, ['n1', 'n2']);
   cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), dashboard_host: host });

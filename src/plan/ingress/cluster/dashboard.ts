@@ -24,7 +24,7 @@ export function settleDashboard(tables: ClusterTables, serving: readonly string[
   if (host === undefined) return new Map();
   const controllers = [...tables.controllers.values()].map(({ record }) => record);
   const apis = controllers.flatMap(({ api }) => api.map(ipAndPortOf));
-  const members = controllers.flatMap(({ endpoints = [] }) => endpoints.map((url) => ipAndPortOf(url).ip));
+  const members = controllers.flatMap(({ endpoints }) => endpoints.map((url) => ipAndPortOf(url).ip));
   const found = serving.flatMap((id) => {
     const node = tables.nodes.get(id)?.record;
     const ip = node && node.joined_from === undefined ? normalizedIp(node.ip) : undefined;

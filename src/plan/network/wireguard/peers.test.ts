@@ -11,7 +11,19 @@ test('a deleted node leaves the WireGuard mesh; a device, a node with an unreada
     if (type === 'node') cluster.addNode(name, { ip: address });
   }
   cluster.delete(cluster.key('node', 'deleted'));
-  cluster.put('controller', { controller_id: 'c', api: ['https://10.212.0.5:8443'], ca_ids: [], version: '1' }, 'c');
+  cluster.put(
+    'controller',
+    {
+      controller_id: 'c',
+      api: ['https://10.212.0.5:8443'],
+      master_key_ids: [],
+      endpoints: [],
+      node_addresses: [],
+      ca_ids: [],
+      version: '1',
+    },
+    'c',
+  );
   cluster.delete(cluster.key('node', 'first'));
   cluster.putText(cluster.key('node', 'unreadable'), '{');
   cluster.settle();

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseKey } from '#model/core/keys.ts';
 import { ModelCluster, clusterId, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { Applier } from './apply.ts';
 

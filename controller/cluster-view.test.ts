@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { KeyValue } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { reasonFields, type ReasonFields, reasonOf } from '#model/explain/reasons.ts';

@@ -1,10 +1,10 @@
 // Tests the controller with an in-memory store and a simulated clock.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Files, Store } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import type { AuditRecord, Node, ServiceInstance, ServiceStatus, StoreHistory } from '#model/core/generated.ts';
 import { clusterPrefix, keyOf, leaderKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

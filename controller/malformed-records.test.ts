@@ -1,10 +1,10 @@
 // Damages each kind of record that the controller reads or writes, before its start and while it runs.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Files, Store } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { garbage } from '#model/testing/malformed-records.ts';
 import type { Kind } from '#model/core/kinds.ts';

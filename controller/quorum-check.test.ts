@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { QuorumCheck } from './quorum-check.ts';
 
 test('a member of the store is confirmed once the others answer and are healthy, and only while a plan asks', async () => {

@@ -1,10 +1,10 @@
 // The leader gives each service a virtual address.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Files } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';

@@ -9,7 +9,7 @@ import { connect as connectTls, createSecureContext, type SecureContext } from '
 import { seed } from '#model/testing/seed.ts';
 import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { Mesh } from './testing/fixture.ts';
 import { attacks, type Doors, open } from './testing/hostile.ts';
 import { Neighbours } from './testing/neighbours.ts';

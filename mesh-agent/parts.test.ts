@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { parseServiceConfig } from './config/config.ts';
 import { ConfigSource } from './config/config-watch.ts';

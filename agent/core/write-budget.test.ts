@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { keyOf, reportedKeyOf } from '#model/core/keys.ts';
 import { ShareUsages } from '#plan/store/share-usage.ts';
 import type { Guard, Store } from '#platform/ports.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { withWriteBudget } from './write-budget.ts';
 

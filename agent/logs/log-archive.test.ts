@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { LogArchive } from './log-archive.ts';

@@ -9,7 +9,7 @@ import { test, type TestContext } from 'node:test';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import type { VolumeDirectories } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Scratch } from '#agent/backups/scratch.ts';
 import { Copies } from '#agent/volumes/orders/copies.ts';
 import { Marks } from '#agent/volumes/orders/marks.ts';

@@ -1,9 +1,9 @@
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import type { InstanceReport, Node, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { planNode } from '#plan/loops/node/node.ts';

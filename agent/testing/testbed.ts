@@ -1,8 +1,8 @@
 // For tests: a simulated machine and store, a client that acts as the controller, and runs of the real agent.
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Log } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { Assignment, IngressTable, Liveness, Node, ServiceInstance } from '#model/core/generated.ts';
 import { encodeRecord } from '#model/validation/validate.ts';

@@ -5,7 +5,7 @@ import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { VolumeStore } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { WrittenVolumes } from './written-volumes.ts';
 
 const volume = volumeAt('shop_db', '/data');

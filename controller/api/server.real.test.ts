@@ -13,7 +13,7 @@ import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { Log, Store } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JoinToken } from '#model/core/generated.ts';

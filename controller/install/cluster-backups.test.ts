@@ -5,7 +5,7 @@ import type { Controller } from '#model/core/generated.ts';
 import { checkBackups } from '#plan/explain/doctor/store.ts';
 import { backupProblems, type ClusterTarget } from '#plan/install/recovery/backups.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { startBackups } from './cluster-backups.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];

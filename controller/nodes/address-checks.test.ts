@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { AddressChecks } from './address-checks.ts';
 
 test('a node causes one connection in ten seconds, and only a failure is remembered for longer', async () => {

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { openCaDirectory } from '#pki/ca/ca-directory.ts';
 import { firstRecord } from '#pki/ca/authority-record.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { StoreClient } from '#plan/access/access-roles.ts';
 import type { StoreUserStep } from '#plan/access/user-changes.ts';

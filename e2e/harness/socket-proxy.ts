@@ -5,7 +5,7 @@
 import { Agent, createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import { usedApi } from '#agent/drivers/docker/client.ts';
+import { usedApi } from '#agent/drivers/docker/testing/used-api.ts';
 import { familyOf } from '#agent/drivers/docker/api/errors.ts';
 
 export interface SocketProxy {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { after, test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Backlog } from '#http2/backlog.ts';
 import { defaultLimits } from '#mesh-agent/io/limits.ts';
 import { splice } from '#mesh-agent/io/splice.ts';

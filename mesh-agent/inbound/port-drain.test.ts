@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { defaultLimits } from '#mesh-agent/io/limits.ts';
 import type { Connection } from './connection.ts';
 import { PortDrain } from './port-drain.ts';

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MessageChannel } from 'node:worker_threads';
-import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Alarm } from './resettable-timeout.ts';
 
 const owner = { destroy: assert.fail };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Silence } from './silence.ts';
 
 const failure = (code: string): Promise<Socket> => Promise.reject(new Error('could not connect', { cause: { code } }));

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Backlog } from '#http2/backlog.ts';
 import { type Joined, resetStream, type SpliceOptions, splice } from './splice.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
-import { seededRandom } from '#platform/random.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { Balancer } from './balancer.ts';
 
 const keys = ['a', 'b', 'c'];

@@ -5,7 +5,7 @@
 import { appendFileSync } from 'node:fs';
 import { registerHooks, stripTypeScriptTypes } from 'node:module';
 import { collectAll } from '#platform/program/idle-gc.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 
 /** Environment variables of the program. */
 export const faultSettings = { file: 'FAULTS_FILE', seed: 'FAULTS_SEED' } as const;

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect, createServer, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectTcp, createServer as createTcpServer, type AddressInfo, type Server } from 'node:net';
 import { after, describe, it } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Backlog } from './backlog.ts';
 import { Connection, type ConnectionUser } from './connection.ts';
 import { Field, valueOf } from './field.ts';

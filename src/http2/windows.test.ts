@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Backlog } from './backlog.ts';
 import { Connection } from './connection.ts';
 import { flags, frameHead, FrameReader, frameTypes, numberFrame, preface, settings, settingsFrame } from './frames.ts';

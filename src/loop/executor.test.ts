@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/core/errors.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { type ActionOutcome, createExecutor, type ExecutorOptions } from './executor.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 
 type Test = { kind: 'work'; key: string; reason: string; name: string } | { kind: 'fail'; key: string; reason: string; name: string };
 

@@ -4,7 +4,8 @@ import { closeSync, openSync } from 'node:fs';
 import { test } from 'node:test';
 import { PhotonError } from '#model/core/errors.ts';
 import { createLog, type LogFormat } from './log.ts';
-import { jittered, seededRandom } from './random.ts';
+import { jittered } from './random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 
 function capture(format: LogFormat = 'json') {
   const lines: string[] = [];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { Guard, Operation } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { commit, type Outcome, type Write, type WriteGroup } from './commit.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
-import { seededRandom } from '#platform/random.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { leaderKey } from '#model/core/keys.ts';
 import { commit } from './commit.ts';
 import { campaign, type Election } from './election.ts';

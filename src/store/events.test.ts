@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Files, Guard } from '#platform/ports.ts';
 import type { Event } from '#model/core/generated.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { Files } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { holdLease, type LeaseOptions } from './lease.ts';
 import { MemoryStore } from './testing/memory-store.ts';
 import { TestLog } from './testing/helpers.ts';

@@ -1,9 +1,9 @@
 import type { ChangeSet } from './follow.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { Store } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { MemoryStore } from './testing/memory-store.ts';
 import { type Mirror, openMirror } from './mirror.ts';

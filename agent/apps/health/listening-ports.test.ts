@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { assignment, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { UnitHealth } from '#plan/core/unit.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { ListeningPorts } from './listening-ports.ts';
 
 const address = '10.210.0.2';

@@ -1,10 +1,10 @@
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { runKey } from '#plan/apps/health/health.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { Hooks } from './pre-stop-hooks.ts';

@@ -9,7 +9,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
-import { dockerClient, usedApi } from './client.ts';
+import { dockerClient } from './client.ts';
+import { usedApi } from '#agent/drivers/docker/testing/used-api.ts';
 import { familyOf } from '#agent/drivers/docker/api/errors.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../../docs/settings.md'), 'utf8');

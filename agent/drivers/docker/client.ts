@@ -12,21 +12,6 @@ import type { Dialer, Request } from './podman/requests.ts';
 /** Of Podman's own API. */
 const libpodVersion = 'v4.0.0';
 
-/**
- * Families of the API, as proxies of the Docker socket name them, with their methods. Tests refuse all other requests, and compare this list
- * with docs/settings.md, where operators find it. Not EXEC: only a person's command uses it, and a proxy may deny it.
- */
-export const usedApi: Readonly<Record<string, readonly string[]>> = {
-  CONTAINERS: ['GET', 'POST', 'PUT', 'DELETE'],
-  EVENTS: ['GET'],
-  IMAGES: ['GET', 'POST', 'DELETE'],
-  INFO: ['GET'],
-  NETWORKS: ['GET', 'POST', 'DELETE'],
-  PING: ['GET'],
-  VERSION: ['GET'],
-  VOLUMES: ['GET', 'POST', 'DELETE'],
-};
-
 /** How to reach the engine. */
 export interface EngineSocket {
   /** Default: DOCKER_HOST, or Docker's default socket. */

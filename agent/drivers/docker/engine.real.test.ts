@@ -14,7 +14,7 @@ import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/docker
 import { benchImage, demoImages, ensureImages } from '#e2e/harness/images.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { createScratch, freePort, processesNaming, waitFor } from '#e2e/harness/scratch.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { ContainerEngine, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
 import { addressOfNumber } from '#model/core/address.ts';
 import { healthOf } from '#model/apps/defaults.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { StartQueue } from './start-queue.ts';
 
 test('two containers start at once for each CPU, and a start that hangs delays the others for ten seconds', async () => {

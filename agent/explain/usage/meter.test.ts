@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Registry } from 'prom-client';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import type { RunningUnit } from './measure.ts';
 import { UsageMeter } from './meter.ts';

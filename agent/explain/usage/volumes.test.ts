@@ -9,8 +9,9 @@ import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import { seededRandom } from '#platform/random.ts';
-import { SimulatedClock, systemClock } from '#platform/time/clock.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { DirectorySizes } from './directory-sizes.ts';
 import { NodeVolumes } from './volumes.ts';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { SidecarAdmin, Signer } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { RefusalReports } from './handshake-refusals.ts';
 import { withBed } from '#agent/testing/testbed.ts';

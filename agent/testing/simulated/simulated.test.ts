@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { UnitSpec } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';

@@ -3,7 +3,7 @@
 // not have yet, and for manual changes by the operator.
 import type { Operation, Scene } from './scene.ts';
 import type { WatchEvent } from '#platform/ports.ts';
-import { seededRandom } from '#platform/random.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
 import type { JobRun, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

@@ -1,7 +1,7 @@
 // A cluster in a simulated store, for tests of operations.
 import assert from 'node:assert/strict';
-import { seededRandom } from '#platform/random.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { generateKey } from '#pki/x509/keys.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { type CaDirectory, openCaDirectory } from './ca-directory.ts';
 import { type Authorities, createAuthorities, saveAuthorities } from './authority.ts';

@@ -4,7 +4,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { createRegistry, parseListen, serveHealth } from './health-server.ts';
 import { startListening } from './listen.ts';
 

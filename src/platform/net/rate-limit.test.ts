@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { FailureLimit } from './rate-limit.ts';
 
 const limitOf = (clock: SimulatedClock) => new FailureLimit({ clock, burst: 3, refillMs: 1000, maxAddresses: 2 });

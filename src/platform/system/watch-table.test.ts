@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { watchTable } from './packet-filter.ts';
 
 test('only the removal of the own table is reported, once, also after a restart of the program that watches', async (context) => {

@@ -4,7 +4,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MessageChannel } from 'node:worker_threads';
 import fc from '#model/testing/fast-check.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { SimulatedClock, systemClock } from './clock.ts';
+import { systemClock } from './clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 
 const aborted = (thrown: unknown): boolean => thrown instanceof PhotonError && thrown.code === 'aborted';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from './clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { keepRunning, repeat } from './periodic.ts';

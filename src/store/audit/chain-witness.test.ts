@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';

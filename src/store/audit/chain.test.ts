@@ -3,7 +3,7 @@ import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SimulatedClock } from '#platform/time/clock.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { Store } from '#platform/ports.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

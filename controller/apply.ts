@@ -2,18 +2,15 @@
 // Guarantees: a failed action does not stop the others, and is retried with growing pauses; a controller that lost the lead writes nothing;
 // an audited action is written in one transaction with its audit record; an assignment is written only while its run spec exists.
 // Callers must: never pass a plan from a view that is older than `writtenRevision`.
-import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
+import type { BasePorts, Guard, Store } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { type ClusterAction, runSpecWritesOf } from '#plan/core/cluster/actions.ts';
 import { actionBackoff, afterFailure, type Backoff } from '#plan/core/backoff.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { commit, type Outcome, type WriteGroup } from '#store/commit.ts';
 
-export interface ApplyPorts {
+export interface ApplyPorts extends BasePorts {
   store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
   audit: AuditChain | undefined;
   onOutcome: (action: ClusterAction, status: Outcome['status']) => void;
 }

@@ -5,7 +5,7 @@
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
-import type { Clock, Files, KeyValue, Log, Random, Registries, Store } from '#platform/ports.ts';
+import type { BasePorts, Files, KeyValue, Registries, Store } from '#platform/ports.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
@@ -48,11 +48,8 @@ import type { Voter } from '#plan/reboots/impact.ts';
 import { QuorumCheck } from './quorum-check.ts';
 import { oncePer } from '#model/core/once-per.ts';
 
-export interface ControllerPorts {
+export interface ControllerPorts extends BasePorts {
   store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
   files: Files;
   /** Without them, every node chooses the image for a tag itself. */
   registries?: Registries;

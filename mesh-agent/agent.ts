@@ -2,7 +2,7 @@
 // Guarantees: a broken file, certificate or port affects only its own service; a reload resolves when it is in effect, and reloads run one
 // after another; on stop, open streams may finish until a deadline.
 import { contain } from '#platform/exceptions.ts';
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { BasePorts, Store } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { calledName, parseCalledName } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -28,7 +28,7 @@ import type { Caller } from './names/callers.ts';
 import { Names, type NamesConfig } from './names/names.ts';
 import type { Serving } from './handover.ts';
 
-export interface MeshAgentOptions {
+export interface MeshAgentOptions extends BasePorts {
   /** Directories of files, or single files. */
   config: readonly string[];
   stateDir: string | undefined;
@@ -38,10 +38,7 @@ export interface MeshAgentOptions {
    * returns those of the latest configuration.
    */
   openStore: (cluster: ClusterConfig, follow: Required<Pick<StoreOptions, 'identity' | 'currentEndpoints'>>) => Promise<Store>;
-  clock: Clock;
-  random: Random;
   limits: Limits;
-  log: Log;
   accessLog: AccessLogMode;
   metrics: MeshMetrics;
   /** How often to check files, in addition to watching them. */

@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
-import type { Clock, Log, Random } from '#platform/ports.ts';
+import type { Log, BasePorts } from '#platform/ports.ts';
 import { trafficSettingsOf } from '#model/network/defaults.ts';
 import { calledName } from '#model/core/address.ts';
 import { asPhotonError } from '#model/core/errors.ts';
@@ -39,16 +39,13 @@ import { Outbound } from './outbound/listener.ts';
 import { LocalConnections, openLocalPort } from './outbound/local-connections.ts';
 import { Streams } from './streams/streams.ts';
 
-export interface ServicePorts {
+export interface ServicePorts extends BasePorts {
   discovery: Discovery;
   addresses: AddressTable;
   settings: Omit<ModeSettings, 'config'>;
-  clock: Clock;
-  random: Random;
   /** Of all services. */
   clients: Clients;
   limits: Limits;
-  log: Log;
   metrics: MeshMetrics;
   refusals: Refusals;
   recentCalls: RecentCalls;

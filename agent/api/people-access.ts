@@ -1,7 +1,7 @@
 // Decides which services people may reach, by the policies in the store. For all other callers, sidecars do.
 // Guarantees: an invalid record keeps its last valid version. While the store is unreachable, the last known policies apply.
 // The caller must: call `close`.
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { ClusterPorts } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -12,12 +12,7 @@ import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/polici
 import type { Change } from '#store/follow.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 
-export interface PeopleAccessOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
+export interface PeopleAccessOptions extends ClusterPorts {
   /** Called after each change. */
   onChange: () => void;
 }

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { carry } from '#platform/net/carry.ts';
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { ClusterPorts } from '#platform/ports.ts';
 import { listenersOf } from '#platform/system/procfs.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
@@ -19,12 +19,7 @@ import { type TunnelTarget, tunnelTarget } from '#plan/network/tunnels/target.ts
 import { grantChannel } from '#agent/core/channel.ts';
 import { PeopleAccess } from './people-access.ts';
 
-export interface TunnelsOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
+export interface TunnelsOptions extends ClusterPorts {
   policy: () => NodePolicy;
 }
 

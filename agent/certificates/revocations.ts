@@ -3,7 +3,7 @@
 // last known content stays.
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { NodePorts } from '#platform/ports.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { CertificateAuthorities, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -14,13 +14,7 @@ import type { CertificateView } from '#plan/core/node/snapshot.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { Part } from '#agent/core/part.ts';
 
-export interface RevocationsOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
-  nodeId: string;
+export interface RevocationsOptions extends NodePorts {
   /** Called if the revocations of this node or the authorities have changed. */
   onChange: () => void;
 }

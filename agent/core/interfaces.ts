@@ -2,16 +2,14 @@
 import type { LoginRequest } from '#api/protocol.ts';
 import type { FoundCopy } from '#plan/volumes/copy-ids.ts';
 import type {
+  BasePorts,
   CaddyAdmin,
-  Clock,
   ClusterLogin,
   Files,
-  Log,
   MemoryFiles,
   PacketFilter,
   Prober,
   ProcessStarter,
-  Random,
   SidecarAdmin,
   Signer,
   Store,
@@ -56,7 +54,7 @@ export interface SidecarUser extends UserIds {
   prepare(): Promise<void>;
 }
 
-export interface AgentInterfaces {
+export interface AgentInterfaces extends BasePorts {
   /** Called after each successful pass. */
   watchdog?: () => void;
   store: Store;
@@ -64,9 +62,6 @@ export interface AgentInterfaces {
   storeEndpoints?: () => readonly string[];
   /** Absent if the node has no controller to ask. */
   controllers?: { apis(): string[] };
-  clock: Clock;
-  random: Random;
-  log: Log;
   files: StateFiles;
   /** For the secrets of instances. */
   memory: MemoryFiles;

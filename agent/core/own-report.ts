@@ -4,12 +4,10 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
-import type { Guard, Store } from '#platform/ports.ts';
+import type { ClusterStore, Guard } from '#platform/ports.ts';
 import { commit } from '#store/commit.ts';
 
-export interface OwnReportOptions {
-  store: Store;
-  clusterId: string;
+export interface OwnReportOptions extends ClusterStore {
   nodeId: string;
   /** The own session, while the store is trusted. */
   guard: () => Guard | undefined;

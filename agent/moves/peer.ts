@@ -13,7 +13,7 @@ import type { VolumeOrder } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import { type OpenResponse, openResponse, readBody } from '#platform/net/http-request.ts';
-import type { Clock, Store } from '#platform/ports.ts';
+import type { Clock, ClusterStore } from '#platform/ports.ts';
 
 export const copiesPath = '/v1/copies/';
 
@@ -26,10 +26,8 @@ export interface PeerState {
   directories: string[];
 }
 
-export interface PeerOptions {
-  clusterId: string;
+export interface PeerOptions extends ClusterStore {
   clock: Clock;
-  store: Store;
   credentials: () => Promise<Credentials>;
 }
 

@@ -12,7 +12,7 @@ import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } fro
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
-import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
+import type { Guard, KeyValue, NodePorts, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { type Seen, steadyConditions } from '#plan/core/conditions.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -44,13 +44,7 @@ export interface ReportView {
   session: Session;
 }
 
-export interface ReporterOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
-  nodeId: string;
+export interface ReporterOptions extends NodePorts {
   /** `service/instance` → restarts by this run of the agent. */
   restarts: ReadonlyMap<string, number>;
   images: ReadonlyMap<string, string>;

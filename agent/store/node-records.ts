@@ -2,18 +2,12 @@
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { retryOnce } from '#platform/exceptions.ts';
-import type { Clock, KeyValue, Log, Random, Store } from '#platform/ports.ts';
+import type { KeyValue, NodePorts } from '#platform/ports.ts';
 import type { ChangeSet } from '#store/follow.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { Part } from '#agent/core/part.ts';
 
-interface NodeRecordsOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
-  nodeId: string;
+interface NodeRecordsOptions extends NodePorts {
   /** Called if the liveness record has changed, with the store's revision. */
   onLiveness: (kv: KeyValue | undefined, revision: number) => void;
   /** Called if another record has changed; without a key if any may have, or if the store's state has. */

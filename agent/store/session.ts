@@ -2,18 +2,15 @@
 // Guarantees: never overwrites the record of another living agent, but is refused with an error that names both. A record of the same agent
 // (same uid and machine) is claimed, and taken over unless its run is still alive. An unreadable record never ends an agent: it is reported
 // with its key, and replaced when no living agent can own it. A lost lease ends the session, and the next lease begins a new one.
-import type { Clock, Files, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
+import type { BasePorts, Files, Guard, KeyValue, Store } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Liveness } from '#model/core/generated.ts';
 import { show } from '#model/core/problem.ts';
 import { type Claimant, claimLiveness, claimMs, type Holder } from '#plan/store/liveness-claim.ts';
 import { holdLease, type LeaseHolder } from '#store/lease.ts';
 
-export interface SessionOptions {
+export interface SessionOptions extends BasePorts {
   store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
   /** Key of the liveness record. */
   key: string;
   /** Key of the node's own record. Without that record there is no session. */

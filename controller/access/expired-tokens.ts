@@ -1,5 +1,5 @@
 // Deletes old join tokens, waiting machines, and the records of people's expired certificates and credentials. Every controller does so: each deletion is guarded by the revision that it read.
-import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
+import type { ClusterPorts, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { prefixOf } from '#model/core/keys.ts';
@@ -9,15 +9,7 @@ import { commit, type WriteGroup } from '#store/commit.ts';
 
 const everyMs = 3_600_000;
 
-export interface SweepOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
-}
-
-export function startSweeping(options: SweepOptions): { cancel(): void } {
+export function startSweeping(options: ClusterPorts): { cancel(): void } {
   const { clock, random, log } = options;
   let timer: Timer | undefined;
   const arm = (): void => {
@@ -33,7 +25,7 @@ export function startSweeping(options: SweepOptions): { cancel(): void } {
 }
 
 /** Returns the number of deleted records. */
-export async function sweep({ store, clock, clusterId }: SweepOptions): Promise<number> {
+export async function sweep({ store, clock, clusterId }: ClusterPorts): Promise<number> {
   const kinds = ['join-token', 'waiting-machine', 'client-certificate', 'credential'] as const;
   const lists = await Promise.all(kinds.map((kind) => store.list(prefixOf(clusterId, kind))));
   const old = lists

@@ -22,7 +22,7 @@ import {
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
-import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
+import type { ClusterPorts, Guard, KeyValue, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { commit } from '#store/commit.ts';
 import type { Vault } from '#store/secrets/vault.ts';
@@ -37,12 +37,7 @@ export interface Lead {
   entries(prefix: string): Iterable<KeyValue>;
 }
 
-export interface AlertsOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
+export interface AlertsOptions extends ClusterPorts {
   vault: Pick<Vault, 'value'> | undefined;
   lead(): Lead | undefined;
   inspect(): Promise<ProblemFacts['access']>;

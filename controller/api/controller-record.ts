@@ -1,19 +1,14 @@
 // Writes this controller's record: the addresses of its API, and its CAs. A lease deletes the record soon after the process has ended.
 import { hostname } from 'node:os';
 import { noteException } from '#platform/exceptions.ts';
-import type { Clock, Guard, Log, Random, Store } from '#platform/ports.ts';
+import type { ClusterPorts, Guard } from '#platform/ports.ts';
 import { version } from '#platform/version.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { holdLease } from '#store/lease.ts';
 
-export interface PresenceOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
+export interface PresenceOptions extends ClusterPorts {
   /** Guard of the writes; undefined while this controller does not trust the store. */
   ofOurStore: () => Guard | undefined;
   api: () => string[];

@@ -4,7 +4,7 @@
 // Callers must: call `close`.
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
-import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
+import type { ClusterPorts, Guard, KeyValue } from '#platform/ports.ts';
 import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ClusterMeta, Controller, MasterKeys, Node, RevokedCertificate } from '#model/core/generated.ts';
@@ -39,12 +39,7 @@ export interface ClusterCache {
   close(): void;
 }
 
-export interface ClusterCacheOptions {
-  store: Store;
-  clusterId: string;
-  clock: Clock;
-  random: Random;
-  log: Log;
+export interface ClusterCacheOptions extends ClusterPorts {
   /** Called with the value of `mtls/ca`, at first and after each change; undefined if the key does not exist. */
   onAuthorities: (kv: KeyValue | undefined) => void;
 }

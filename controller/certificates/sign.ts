@@ -4,7 +4,7 @@
 // before it is returned. Runs on any controller.
 // Callers must: authenticate the node.
 import type { KeyObject } from 'node:crypto';
-import type { Clock, Guard, KeyValue, Log, Random, Store } from '#platform/ports.ts';
+import type { ClusterPorts, Guard, KeyValue } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { Slices } from '#platform/time/time-slices.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -29,12 +29,7 @@ import { KeyedMutex } from '#platform/keyed-mutex.ts';
 const maxAttempts = 32;
 const conflictPauseMs = 20;
 
-export interface SigningOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
+export interface SigningOptions extends ClusterPorts {
   authorities: CaDirectory;
   known: ClusterCache;
   audit: AuditChain;

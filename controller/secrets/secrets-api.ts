@@ -30,7 +30,7 @@ import { loginIn } from '#plan/secrets/logins.ts';
 import { type ImageUser, loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
-import type { Clock, ClusterLogin, Log, Store } from '#platform/ports.ts';
+import type { Clock, ClusterLogin, ClusterStore, Log } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { currentLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
@@ -44,11 +44,9 @@ import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 
-export interface SecretsApiOptions {
-  store: Store;
+export interface SecretsApiOptions extends ClusterStore {
   clock: Clock;
   log: Log;
-  clusterId: string;
   audit: AuditChain;
   vault: Vault;
   refusals: Refusals;

@@ -10,14 +10,12 @@ import { loopbackPortOf } from '#plan/images/registry-addresses.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
-import type { Store } from '#platform/ports.ts';
+import type { ClusterStore } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { currentLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 
-interface Ports {
-  store: Store;
-  clusterId: string;
+interface Ports extends ClusterStore {
   vault: Vault;
 }
 

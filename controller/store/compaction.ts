@@ -1,15 +1,12 @@
 // The leader compacts the store's history, so that it does not grow without limit.
 // Guarantees: never compacts revisions younger than `keepMs`, so that a watch can resume after an interruption of that length.
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { BasePorts, Store } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 
-export interface CompactionOptions {
+export interface CompactionOptions extends BasePorts {
   store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
   /** The latest known revision of the store. */
   revision: () => number;
   leads: () => boolean;

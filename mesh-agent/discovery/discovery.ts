@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { contain } from '#platform/exceptions.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { ClusterPorts } from '#platform/ports.ts';
 import type { TargetSpec } from '#model/network/call-target.ts';
 import type { CallTarget, ClusterMeta, InstancePort, MTLSPolicy, RevokedCertificate, ServiceInstance } from '#model/core/generated.ts';
 import { repeat } from '#platform/time/periodic.ts';
@@ -64,12 +64,7 @@ export interface Target {
   udp?: ReadonlyMap<number, Target>;
 }
 
-export interface DiscoveryOptions {
-  store: Store;
-  clusterId: string;
-  clock: Clock;
-  random: Random;
-  log: Log;
+export interface DiscoveryOptions extends ClusterPorts {
   /** Directory for saved records; without it, nothing is saved. */
   stateDir: string | undefined;
   /** A service without calls for this long is no longer watched. */

@@ -5,7 +5,7 @@
 // Callers must: call `close`.
 import type { Change, ChangeSet } from '#store/follow.ts';
 import { contain, noteException } from '#platform/exceptions.ts';
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { ClusterPorts, Store } from '#platform/ports.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
@@ -35,15 +35,10 @@ export interface KnownStore {
   refusal: StoreRefusal | undefined;
 }
 
-export interface RecordsOptions {
-  store: Store;
+export interface RecordsOptions extends ClusterPorts {
   known: KnownStore;
-  clusterId: string;
   /** Without the key of the cluster's meta, which is always included. */
   prefixes: readonly string[];
-  clock: Clock;
-  random: Random;
-  log: Log;
   file: StateFile;
   /** Records or problems changed, or the first ones are known. */
   onChange: () => void;

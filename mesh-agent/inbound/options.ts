@@ -1,5 +1,5 @@
 // The inputs of a mesh port, which its modules share.
-import type { Clock, Log, Random } from '#platform/ports.ts';
+import type { BasePorts } from '#platform/ports.ts';
 import type { AccessDecision } from '#plan/network/policies/access-policy.ts';
 import type { Caller, PolicyRule } from '#plan/network/policies/mtls-policy.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
@@ -20,7 +20,7 @@ export interface PolicyResult {
 }
 
 /** What a mesh port gets from its service. */
-export interface InboundOptions {
+export interface InboundOptions extends BasePorts {
   service: string;
   /** The service with its port, as callers name it. */
   called: string;
@@ -35,11 +35,8 @@ export interface InboundOptions {
   hasOther: () => boolean;
   /** Whether this sidecar follows the store. */
   hasStore: () => boolean;
-  clock: Clock;
-  random: Random;
   clients: Clients;
   limits: Limits;
-  log: Log;
   metrics: MeshMetrics;
   refusals: Refusals;
   recentCalls: RecentCalls;

@@ -7,7 +7,7 @@ import type { Duplex } from 'node:stream';
 import { Field } from '#http2/field.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { CalledPort } from '#model/core/address.ts';
-import type { Clock, Log, Random } from '#platform/ports.ts';
+import type { BasePorts } from '#platform/ports.ts';
 import type { AccessLog, FinishedCall } from '#mesh-agent/telemetry/access-log.ts';
 import type { Calls, Carried } from './router.ts';
 import { detect, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
@@ -29,7 +29,7 @@ import { ownInRequests } from '#mesh-agent/http1/reserved-headers.ts';
 import { type Joined, resetStream, splice } from '#mesh-agent/io/splice.ts';
 import { beginTrace, traceField } from '#mesh-agent/telemetry/trace-context.ts';
 
-export interface OutboundOptions {
+export interface OutboundOptions extends BasePorts {
   service: string;
   clusterId: string;
   /** Host names that only the service's own stack knows. Throws CallFailure if they are not loaded yet. */
@@ -37,10 +37,7 @@ export interface OutboundOptions {
   /** The service's own app. */
   client: Client;
   calls: Calls;
-  clock: Clock;
-  random: Random;
   limits: Limits;
-  log: Log;
   metrics: MeshMetrics;
   accessLog: AccessLog;
 }

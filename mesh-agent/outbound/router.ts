@@ -4,7 +4,7 @@
 // is silent; a call waits for an instance only for a limited time, in a limited queue; a call ends by its deadline.
 import type { Duplex } from 'node:stream';
 import { retryOnce } from '#platform/exceptions.ts';
-import type { Clock, Log, Random } from '#platform/ports.ts';
+import type { BasePorts } from '#platform/ports.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
 import { type ResolvedTraffic, trafficSettingsOf } from '#model/network/defaults.ts';
 import type { Field } from '#http2/field.ts';
@@ -29,7 +29,7 @@ import { keyOfEndpoint, type Route, Routing } from './route-table.ts';
 import { Waiting } from './request-queue.ts';
 import { type Session, sessionOf } from './sticky.ts';
 
-export interface CallsOptions {
+export interface CallsOptions extends BasePorts {
   service: string;
   clusterId: string;
   environment: Environment;
@@ -39,10 +39,7 @@ export interface CallsOptions {
   /** Addresses of the own node. */
   ownHosts: () => ReadonlySet<string>;
   nodeId: string | undefined;
-  clock: Clock;
-  random: Random;
   limits: Limits;
-  log: Log;
   metrics: MeshMetrics;
   refusals: Refusals;
   /** Replaces another process, which may have seen instances until now. */

@@ -5,7 +5,7 @@ import { createServer, isIPv6, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { Duplex } from 'node:stream';
 import { contain, containEach } from '#platform/exceptions.ts';
-import type { Clock, Log, Random } from '#platform/ports.ts';
+import type { BasePorts } from '#platform/ports.ts';
 import { calledName, isUnspecified, senderOf } from '#model/core/address.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { streamName } from '#model/ingress/routes.ts';
@@ -21,15 +21,12 @@ import { LocalConnections } from '#mesh-agent/outbound/local-connections.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { Admission } from './admission.ts';
 
-export interface StreamsOptions {
+export interface StreamsOptions extends BasePorts {
   /** The identity under which the routes call. */
   service: string;
   /** For the calls of one route, with limits of their own. */
   outboundFor: (route: string) => Outbound;
-  clock: Clock;
-  random: Random;
   limits: Limits;
-  log: Log;
   metrics: MeshMetrics;
 }
 

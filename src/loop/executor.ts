@@ -8,7 +8,7 @@ import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 import { actionBackoff, afterFailure, type Backoff, type BackoffRule } from '#plan/core/backoff.ts';
 import type { Action } from '#plan/core/plan.ts';
 import { noteException } from '#platform/exceptions.ts';
-import type { Clock, Log, Random } from '#platform/ports.ts';
+import type { BasePorts } from '#platform/ports.ts';
 
 export type Handlers<A extends Action> = {
   [K in A['kind']]: (action: Extract<A, { kind: K }>, signal: AbortSignal) => Promise<void>;
@@ -27,11 +27,8 @@ export interface KeyBackoff {
 }
 
 /** The handler for each kind of action, and the rules for parallel work and backoff. */
-export interface ExecutorOptions<A extends Action> {
+export interface ExecutorOptions<A extends Action> extends BasePorts {
   handlers: Handlers<A>;
-  clock: Clock;
-  random: Random;
-  log: Log;
   /** How many keys run in parallel. */
   concurrency: number;
   /** The backoff after a failure; `actionBackoff` by default. */

@@ -4,7 +4,7 @@
 // Callers must: decide from their own state in `pass`; a mark is only a hint.
 import { actionBackoff, pauseMs } from '#plan/core/backoff.ts';
 import { contain, retryOnce } from '#platform/exceptions.ts';
-import type { Clock, Log, Random, Timer } from '#platform/ports.ts';
+import type { BasePorts, Timer } from '#platform/ports.ts';
 
 /** Why a pass runs. */
 export interface Pass {
@@ -15,10 +15,7 @@ export interface Pass {
 }
 
 /** Times are in ms. By default `fullEveryMs` is 30 s and `gatherMs` is 5 ms. */
-export interface RunnerOptions {
-  clock: Clock;
-  random: Random;
-  log: Log;
+export interface RunnerOptions extends BasePorts {
   /** May return when to run the next pass, in ms. */
   pass: (pass: Pass) => Promise<{ againInMs?: number } | undefined | void>;
   fullEveryMs?: number;

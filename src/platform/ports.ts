@@ -506,3 +506,24 @@ export interface Log {
   error(fields: object, message: string): void;
   child(fields: object): Log;
 }
+
+/** What every component needs that works in the background: it waits, adds jitter, and logs. */
+export interface BasePorts {
+  clock: Clock;
+  log: Log;
+  random: Random;
+}
+
+/** The records of one cluster. */
+export interface ClusterStore {
+  store: Store;
+  clusterId: string;
+}
+
+/** What a component needs that follows the records of a cluster. */
+export type ClusterPorts = BasePorts & ClusterStore;
+
+/** What a component needs that follows the records of one node. */
+export interface NodePorts extends ClusterPorts {
+  nodeId: string;
+}

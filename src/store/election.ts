@@ -2,7 +2,7 @@
 // Guarantees: at most one process holds the key, and transactions with `fence` succeed only while it does. A leader that gets no response
 // from the store for the duration of its lease deposes itself. After a crash another leader follows within a lease, after `close` at once.
 // Callers must: add `fence` to every write, stop acting at onDeposed, and call `close`.
-import type { Clock, Guard, KeyValue, Log, Random, Store, Timer } from '#platform/ports.ts';
+import type { BasePorts, Guard, KeyValue, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/core/errors.ts';
@@ -19,15 +19,12 @@ export interface Leadership {
 }
 
 /** `ttlS`: the duration of the leader's lease, and so the longest time without a leader after a crash. */
-export interface ElectionOptions {
+export interface ElectionOptions extends BasePorts {
   /** leaderKey(clusterId). */
   key: string;
   /** Value of the key while this process leads: its name, for people. */
   value: string;
   ttlS: number;
-  clock: Clock;
-  random: Random;
-  log: Log;
   onElected: (leadership: Leadership) => void;
   onDeposed: (reason: string) => void;
 }

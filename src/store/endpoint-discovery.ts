@@ -1,7 +1,7 @@
 // Finds the store's endpoints: as configured, until a controller reports that the store has moved or has other members.
 // Guarantees: asks only while the store does not answer or refuses, and never after close; the next calls use new endpoints. No answer
 // leads from https to http.
-import type { Clock, Log, Random } from '#platform/ports.ts';
+import type { BasePorts } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Controller } from '#model/core/generated.ts';
@@ -10,7 +10,7 @@ import { type StoreOptions, logContact } from './options.ts';
 import type { TlsPin } from './tls-pin.ts';
 
 /** Where the endpoints come from, and where new ones are kept. */
-export interface EndpointDiscoveryOptions {
+export interface EndpointDiscoveryOptions extends BasePorts {
   /** The configured endpoints. */
   endpoints: readonly string[];
   /** Asks for the current endpoints; undefined if they are unknown. */
@@ -18,9 +18,6 @@ export interface EndpointDiscoveryOptions {
   /** Saves new endpoints for the next start. */
   save?: (endpoints: readonly string[]) => Promise<void>;
   tls: TlsPin;
-  clock: Clock;
-  random: Random;
-  log: Log;
 }
 
 /** The endpoints that `save` stored, or the configured ones if the configuration has changed since. */

@@ -3,7 +3,7 @@
 // a backup can reach the same revisions with another history. So a resumed watch begins with the last recent event: if the store does not
 // repeat that event, the prefix is listed again. A follower without a recent event is notified by those of other prefixes, and all of them
 // by the follower of the key that identifies the history.
-import type { Clock, KeyValue, Log, Random, Store, WatchEvent } from '#platform/ports.ts';
+import type { BasePorts, KeyValue, Store, WatchEvent } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/core/errors.ts';
@@ -47,10 +47,7 @@ export interface Follower {
 }
 
 /** The callbacks through which a follower reports to its mirror. */
-export interface FollowOptions {
-  clock: Clock;
-  random: Random;
-  log: Log;
+export interface FollowOptions extends BasePorts {
   /** This key identifies the store's history: it is read again before a resumed watch counts as live. */
   isProof: boolean;
   onChange(change: ChangeSet, rewound: boolean): void;

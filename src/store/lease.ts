@@ -2,17 +2,14 @@
 // Guarantees: calls onHeld first for each lease, and onLost once for each lost one; saves the id before onHeld. An unreachable store does
 // not lose a lease: only the store's answer does.
 // Callers must: write their keys again under the lease of the next onHeld, and call `close`.
-import type { Clock, Files, Log, Random, Store } from '#platform/ports.ts';
+import type { BasePorts, Files, Store } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 
 /** `ttlS`: how long the lease and its keys outlive the last renewal. */
-export interface LeaseOptions {
+export interface LeaseOptions extends BasePorts {
   ttlS: number;
-  clock: Clock;
-  random: Random;
-  log: Log;
   /** File that keeps the id over restarts; without it, each run takes a new lease. */
   kept?: { files: Files; path: string };
   /** Called with each new or resumed lease: bind keys to it. */

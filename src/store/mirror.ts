@@ -4,7 +4,7 @@
 // resumes at the next revision. A prefix is listed again only if its history is gone (compacted, emptied, restored), and for rare
 // comparisons; handlers get all differences.
 // Callers must: call `close`. A handler that throws is logged, and the others run.
-import type { Clock, KeyValue, Log, Random, Store } from '#platform/ports.ts';
+import type { BasePorts, KeyValue, Store } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { jittered } from '#platform/random.ts';
 import { KeyMap } from './key-map.ts';
@@ -32,10 +32,7 @@ export interface Mirror {
 }
 
 /** What a mirror needs beside its store and its prefixes. */
-export interface MirrorPorts {
-  clock: Clock;
-  random: Random;
-  log: Log;
+export interface MirrorPorts extends BasePorts {
   /**
    * One of the prefixes: a key that is never deleted. After each lost watch it is read again: if it is older than before, all prefixes are.
    */

@@ -7,7 +7,7 @@ import { healthOf, type ResolvedHealth } from '#model/apps/defaults.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { contain } from '#platform/exceptions.ts';
 import { asPhotonError } from '#model/core/errors.ts';
-import type { Clock, Log, Prober, ProbeResult, ProbeTarget, Random, Timer } from '#platform/ports.ts';
+import type { BasePorts, Prober, ProbeResult, ProbeTarget, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/apps/health/health.ts';
 import { checkProblem } from '#plan/apps/health/container-check.ts';
@@ -26,10 +26,7 @@ interface Probed {
   ended: AbortController;
 }
 
-export interface ProbesOptions {
-  clock: Clock;
-  random: Random;
-  log: Log;
+export interface ProbesOptions extends BasePorts {
   prober: Prober;
   /** They run health commands. */
   engines: Engines;

@@ -7,20 +7,14 @@ import { prefixOf } from '#model/core/keys.ts';
 import { bridgedServices, callersAfter, type CallRules, readyHere } from '#plan/network/firewall/local-targets.ts';
 import type { ByTarget, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { retryOnce } from '#platform/exceptions.ts';
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { NodePorts } from '#platform/ports.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { Part, StoreReading } from '#agent/core/part.ts';
 
 /** How long the first table waits for the instances, so that a restart of the agent loses no UDP packet. */
 const firstListMs = 1000;
 
-export interface LocalTargetsOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
-  nodeId: string;
+export interface LocalTargetsOptions extends NodePorts {
   onChange: () => void;
 }
 

@@ -5,15 +5,10 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { retryOnce } from '#platform/exceptions.ts';
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { ClusterPorts } from '#platform/ports.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 
-export interface ServiceAddressesOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
+export interface ServiceAddressesOptions extends ClusterPorts {
   onChange: () => void;
 }
 

@@ -1,7 +1,7 @@
 // Reports which services call those of this node, for suggested policies.
 // Guarantees: writes only what nextReport decides, which is rarely anything, and only with the own session. While a sidecar does not
 // answer, nothing is reported, as its callers are unknown; sidecars remember them for a day.
-import type { Clock, Log, Random, SidecarAdmin, Timer } from '#platform/ports.ts';
+import type { BasePorts, SidecarAdmin, Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
 import { nextReport } from '#plan/network/policies/seen-calls.ts';
@@ -11,10 +11,7 @@ import { OwnReport, type OwnReportOptions } from '#agent/core/own-report.ts';
 /** A sidecar that crashes forgets the callers of this time. */
 const everyMs = 60_000;
 
-export interface CallReportsOptions extends OwnReportOptions {
-  clock: Clock;
-  random: Random;
-  log: Log;
+export interface CallReportsOptions extends BasePorts, OwnReportOptions {
   /** The sidecars that are running now. */
   sidecars: () => Promise<SidecarAdmin[]>;
   /** The callers whose calls stay in the kernel. */

@@ -1,7 +1,7 @@
 // Reports handshakes that the sidecars of this node refused to the controllers, as counts for the audit log.
 // Guarantees: reports only new refusals, at most every few minutes. A repeated refusal is reported less and less often, but at least once a
 // day, so that one failing client does not fill the audit log. If a report fails, its counts are kept for the next one, up to a limit.
-import type { Clock, Log, Random, SidecarAdmin, Signer, Timer } from '#platform/ports.ts';
+import type { BasePorts, SidecarAdmin, Signer, Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
 import { type Refusal, Refusals } from '#plan/network/policies/refusal-counts.ts';
 import type { Part } from '#agent/core/part.ts';
@@ -11,10 +11,7 @@ const longestMs = 86_400_000;
 /** Maximum number of refusals that a controller accepts per request. */
 const mostAtOnce = 40;
 
-export interface RefusalReportsOptions {
-  clock: Clock;
-  random: Random;
-  log: Log;
+export interface RefusalReportsOptions extends BasePorts {
   signer: Signer;
   /** The sidecars that are running now. */
   sidecars: () => Promise<SidecarAdmin[]>;

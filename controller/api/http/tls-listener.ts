@@ -7,7 +7,7 @@ import { hostname, networkInterfaces } from 'node:os';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { parseListen } from '#platform/net/health-server.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
-import type { Clock, Log, Random, Timer } from '#platform/ports.ts';
+import type { BasePorts, Timer } from '#platform/ports.ts';
 import { isLoopback, isUnspecified } from '#model/core/address.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type Authority, issueServerCertificate } from '#pki/ca/issue.ts';
@@ -18,15 +18,12 @@ import { renewalAt } from '#plan/certificates/lifetime.ts';
 const most = 2048;
 const renewalRetryMs = 60_000;
 
-export interface ListenerOptions {
+export interface ListenerOptions extends BasePorts {
   /** `host:port`; port 0 lets the kernel choose. */
   listen: string;
   /** DNS names and addresses besides the listen address. */
   names: readonly string[];
   authorities: CaDirectory;
-  clock: Clock;
-  random: Random;
-  log: Log;
   /** From the first byte of a request to its last. */
   requestTimeoutMs: number;
   onRequest: (request: IncomingMessage, response: ServerResponse) => Promise<void>;

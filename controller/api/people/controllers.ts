@@ -3,12 +3,10 @@ import type { FastifyInstance } from 'fastify';
 import { type ClusterAccess, controllersPath } from '#api/people-protocol.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import type { Store } from '#platform/ports.ts';
+import type { ClusterStore } from '#platform/ports.ts';
 import type { Callers } from './callers.ts';
 
-export interface ControllersOptions {
-  store: Store;
-  clusterId: string;
+export interface ControllersOptions extends ClusterStore {
   authorities: { bundlePem(): string };
 }
 

@@ -4,7 +4,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { Clock, Log, Random, Store, Timer } from '#platform/ports.ts';
+import type { ClusterPorts, Timer } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { requestUpgrade } from '#api/agent-client.ts';
 import { deletionMs, parseRelayPath } from '#api/agent-protocol.ts';
@@ -12,13 +12,7 @@ import { sessionKeyProtocol } from '#api/people-protocol.ts';
 import { findAgent } from '#api/find-agent.ts';
 import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 
-export interface RelayOptions {
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
-}
+export type RelayOptions = ClusterPorts;
 
 interface Identity {
   made: Promise<ClientIdentity>;

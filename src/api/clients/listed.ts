@@ -1,6 +1,6 @@
 // Finds out who a client of an API is: the store lists the certificates that are accepted.
 // Guarantees: a revoked or deleted certificate is refused within seconds. While the store is unreachable, known clients keep their access.
-import type { Clock, Store } from '#platform/ports.ts';
+import type { Clock, ClusterStore } from '#platform/ports.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate, RevokedCertificate } from '#model/core/generated.ts';
@@ -8,10 +8,8 @@ import { keyOf } from '#model/core/keys.ts';
 import { isAccepted } from '#plan/access/credentials.ts';
 
 /** The store and cluster in which accepted certificates are listed. */
-export interface ClientsOptions {
-  store: Store;
+export interface ClientsOptions extends ClusterStore {
   clock: Clock;
-  clusterId: string;
 }
 
 interface Known {

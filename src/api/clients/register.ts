@@ -1,7 +1,7 @@
 // Gives a program a certificate that agents accept while it runs: the store lists it under a lease.
 // Guarantees: the key stays in memory. After a crash of the program, the certificate is refused once its lease has expired.
 // The caller must: call `close`.
-import type { Clock, Log, Random, Store } from '#platform/ports.ts';
+import type { ClusterPorts } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -10,14 +10,9 @@ import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { holdLease } from '#store/lease.ts';
 
-export interface ClientOptions extends Pick<ClientCertificate, 'user'> {
+export interface ClientOptions extends ClusterPorts, Pick<ClientCertificate, 'user'> {
   /** Default: `operator`. */
   role?: ClientCertificate['role'];
-  store: Store;
-  clock: Clock;
-  random: Random;
-  log: Log;
-  clusterId: string;
 }
 
 /** In PEM. */

@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { link, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { StateFiles } from '#platform/system/state-files.ts';
-import type { Clock, Guard, KeyValue, Store } from '#platform/ports.ts';
+import type { Clock, ClusterStore, Guard, KeyValue } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { makeDirectory } from '#platform/system/files.ts';
@@ -33,9 +33,7 @@ export interface AuditChain {
 }
 
 /** `key`: the private key that signs the records, and so identifies the chain. */
-export interface AuditChainOptions {
-  store: Store;
-  clusterId: string;
+export interface AuditChainOptions extends ClusterStore {
   clock: Clock;
   /** Program and host, for people. */
   name: string;

@@ -10,7 +10,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { folderOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import { surplusBackups } from '#plan/install/recovery/backups.ts';
-import type { Store } from '#platform/ports.ts';
+import type { ClusterStore } from '#platform/ports.ts';
 import { RepositoryLocked, Restic } from '#platform/system/restic.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { targetKeysOf } from './backups.ts';
@@ -22,9 +22,7 @@ const name = 'cluster.age';
 const path = '_cluster';
 const [dailyTag, clusterTag, targetTag] = ['daily', 'cluster=', 'target='];
 
-interface Sending {
-  store: Store;
-  clusterId: string;
+interface Sending extends ClusterStore {
   vault: Vault;
   target: string;
   signal: AbortSignal;

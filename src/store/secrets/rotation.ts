@@ -8,14 +8,11 @@ import type { MasterKeys } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import { clusterScope } from '#model/secrets/secrets.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
-import type { KeyValue, Log, Store } from '#platform/ports.ts';
+import type { ClusterStore, KeyValue, Log } from '#platform/ports.ts';
 import type { Write } from '#store/commit.ts';
 import { decrypt, encrypt } from './cipher.ts';
 
-interface Place {
-  store: Store;
-  clusterId: string;
-}
+type Place = ClusterStore;
 
 /** Undefined if the cluster has no master key. Throws `invalid_record`. */
 export async function readMasterKeys({ clusterId, store }: Place, revision?: number): Promise<Entry<MasterKeys> | undefined> {

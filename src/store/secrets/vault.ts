@@ -23,7 +23,7 @@ import type { MasterKey } from '#pki/ca/master-keys.ts';
 import { blocksOf, type SecretSpace, spaceRefusal } from '#plan/secrets/space.ts';
 import { describeUsers } from '#plan/secrets/users.ts';
 import { keptVersions, nextVersions } from '#plan/secrets/versions.ts';
-import type { Clock, Guard, KeyValue, Store } from '#platform/ports.ts';
+import type { Clock, ClusterStore, Guard, KeyValue } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 import type { Write } from '#store/commit.ts';
@@ -37,9 +37,7 @@ export interface VaultKeys {
   find(id: string): Promise<MasterKey>;
 }
 
-export interface VaultOptions {
-  store: Store;
-  clusterId: string;
+export interface VaultOptions extends ClusterStore {
   clock: Clock;
   audit: AuditChain;
   keys: VaultKeys;

@@ -7,9 +7,9 @@ import type { PruneResult } from '#model/backups/backups.ts';
 import { expressionProblems } from '#model/placement/expressions.ts';
 import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
 import type * as t from '#model/core/generated.ts';
-import { isReportedKind, parseKey } from '#model/core/keys.ts';
-import { type Kind, kinds } from '#model/core/kinds.ts';
-import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { isReportedKind, type ParsedKey, parseKey } from '#model/core/keys.ts';
+import { type AnyRecord, type Kind, kinds, type RecordByKind } from '#model/core/kinds.ts';
+import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { boundedInstanceReport, boundedNodeReport, boundedOrderStatus } from './report-bounds.ts';
 import { RunSpecs } from './run-specs.ts';
 
@@ -262,11 +262,11 @@ export function putParsed(tables: ClusterTables, given: ParsedEntry): void {
   if (kind === 'run-spec') for (const waiting of tables.specs.putSpec(key, parsed)) putParsed(tables, waiting);
   if (isReport(kind, ids)) putReport(tables, parsed);
   else if (parsed.ok) {
-    touch(tables, parsed.kind, parsed.ids);
     tables.invalid.delete(key);
-    putValid(tables, parsed);
+    if (parsed.kind === 'instance') notePorts(tables, parsed.entry.record);
+    setRecord(tables, key, parsed, parsed.entry);
   } else {
-    removeRecord(tables, key, kind, ids);
+    setRecord(tables, key, { kind, ids }, undefined);
     tables.invalid.set(key, parsed.invalid);
   }
 }
@@ -281,125 +281,62 @@ function withExpressionsChecked(parsed: ParsedEntry): ParsedEntry {
     : { ok: false, invalid: { key, kind: 'service', ids: parsed.ids, modRevision, createRevision, problems, service: record } };
 }
 
-function putValid(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): void {
-  switch (parsed.kind) {
-    case 'cluster':
-      tables.meta = parsed.entry;
-      return;
-    case 'node':
-      tables.nodes.set(parsed.entry.record.node_id, parsed.entry);
-      return;
-    case 'liveness':
-      tables.liveness.set(parsed.ids['node_id'] ?? '', parsed.entry);
-      return;
-    case 'service':
-      tables.services.set(parsed.entry.record.name, parsed.entry);
-      return;
-    case 'grant':
-      tables.grants.set(parsed.entry.record.service, parsed.entry);
-      return;
-    case 'quota':
-      tables.quotas.set(parsed.entry.record.stack, parsed.entry);
-      return;
-    case 'secret':
-      tables.secrets.set(secretKey(parsed.entry.record), parsed.entry);
-      return;
-    case 'service-status':
-      tables.statuses.set(parsed.ids['service'] ?? '', parsed.entry);
-      return;
-    case 'call-target':
-      tables.targets.set(parsed.entry.record.service, parsed.entry);
-      return;
-    case 'instance':
-      notePorts(tables, parsed.entry.record);
-      nest(tables.instances, parsed.entry.record.service, parsed.entry.record.instance_id, parsed.entry);
-      return;
-    case 'assignment':
-      nest(tables.assignments, parsed.entry.record.service, parsed.entry.key, parsed.entry);
-      return;
-    case 'ingress':
-      tables.ingress.set(parsed.ids['node_id'] ?? '', parsed.entry);
-      return;
-    case 'revision':
-      nest(tables.revisions, parsed.entry.record.service, parsed.entry.record.revision, parsed.entry);
-      return;
-    case 'job-run':
-      nest(tables.jobRuns, parsed.entry.record.service, parsed.entry.record.run_id, parsed.entry);
-      return;
-    case 'volume':
-      nest(tables.volumes, parsed.entry.record.service, parsed.entry.record.slot, parsed.entry);
-      return;
-    case 'service-address':
-      tables.addresses.set(parsed.entry.record.address, parsed.entry);
-      return;
-    case 'policy':
-      tables.policies.set(parsed.entry.record.policy_id, parsed.entry);
-      return;
-    case 'move':
-      tables.moves.set(parsed.entry.key, parsed.entry);
-      return;
-    case 'master-keys':
-      tables.masterKeys = parsed.entry;
-      return;
-    case 'ca':
-      tables.authorities = parsed.entry;
-      return;
-    case 'controller':
-      tables.controllers.set(parsed.entry.record.controller_id, parsed.entry);
-      return;
-    default:
-      putOther(tables, parsed);
-  }
-}
+/** The names of the tables that have this type. */
+type TableName<Table> = { [Name in keyof ClusterTables]: ClusterTables[Name] extends Table ? Name : never }[keyof ClusterTables];
 
-function putOther(tables: ClusterTables, parsed: ParsedEntry & { ok: true }): void {
-  switch (parsed.kind) {
-    case 'service-certificate':
-      tables.bindings.set(parsed.ids['service'] ?? '', parsed.entry);
-      return;
-    case 'issued-certificate':
-      nest(tables.issued, parsed.ids['service'] ?? '', parsed.entry.record.node_id, parsed.entry);
-      return;
-    case 'volume-order':
-      nest(tables.orders, parsed.entry.record.node_id, parsed.entry.record.order_id, parsed.entry);
-      return;
-    case 'node-certificate':
-      tables.nodeBindings.set(parsed.ids['node_id'] ?? '', parsed.entry);
-      return;
-    case 'revoked-certificate':
-      tables.revoked.set(parsed.entry.record.fingerprint_sha256, parsed.entry);
-      return;
-    case 'peer':
-      tables.peers.set(parsed.entry.record.address, parsed.entry);
-      return;
-    case 'database-change':
-      tables.databaseChanges.set(parsed.entry.record.service, parsed.entry);
-      return;
-    case 'reboot':
-      tables.reboot = parsed.entry;
-      return;
-    case 'rebalance':
-      tables.rebalance = parsed.entry;
-      return;
-    default:
-      putBackup(tables, parsed);
-  }
-}
+/** Where the kinds are kept whose key has no id. */
+const singleTables: { [K in Kind]?: TableName<Entry<RecordByKind[K]> | undefined> } = {
+  cluster: 'meta',
+  ca: 'authorities',
+  'master-keys': 'masterKeys',
+  rebalance: 'rebalance',
+  reboot: 'reboot',
+};
 
-function putBackup(tables: ClusterTables, { entry, ids: { service = '' }, kind }: ParsedEntry & { ok: true }): void {
-  if (kind === 'backup') nest(tables.backups, service, entry.record.slot, entry);
-  else if (kind === 'backup-request') nest(tables.backupRequests, service, entry.record.request_id, entry);
-  else if (kind === 'backup-target') tables.backupTargets.set(entry.record.name, entry);
-}
+/** Where the kinds are kept that are found by the ids of their key, joined by a slash. */
+const flatTables: { [K in Kind]?: TableName<Map<string, Entry<RecordByKind[K]>>> } = {
+  node: 'nodes',
+  peer: 'peers',
+  liveness: 'liveness',
+  service: 'services',
+  grant: 'grants',
+  quota: 'quotas',
+  secret: 'secrets',
+  'service-status': 'statuses',
+  'call-target': 'targets',
+  ingress: 'ingress',
+  'service-certificate': 'bindings',
+  'node-certificate': 'nodeBindings',
+  'revoked-certificate': 'revoked',
+  'backup-target': 'backupTargets',
+  'database-change': 'databaseChanges',
+  'service-address': 'addresses',
+  policy: 'policies',
+  controller: 'controllers',
+};
 
-function removeBackup(
-  tables: ClusterTables,
-  kind: Kind,
-  { name = '', request_id: id = '', service = '', slot = '' }: Record<string, string>,
-): void {
-  if (kind === 'backup') unnest(tables.backups, service, slot);
-  else if (kind === 'backup-request') unnest(tables.backupRequests, service, id);
-  else if (kind === 'backup-target') tables.backupTargets.delete(name);
+/** Where the kinds are kept that are found by the first id of their key, then by the second. */
+const nestedTables: { [K in Kind]?: TableName<Map<string, Map<string, Entry<RecordByKind[K]>>>> } = {
+  instance: 'instances',
+  revision: 'revisions',
+  'job-run': 'jobRuns',
+  'issued-certificate': 'issued',
+  volume: 'volumes',
+  'volume-order': 'orders',
+  backup: 'backups',
+  'backup-request': 'backupRequests',
+};
+
+/** Sets the entry under a key in the table of its kind; `undefined` removes it. */
+function setRecord(tables: ClusterTables, key: string, { kind, ids }: ParsedKey, entry: Entry<AnyRecord> | undefined): void {
+  touch(tables, kind, ids);
+  const [single, flat, nested] = [singleTables[kind], flatTables[kind], nestedTables[kind]];
+  const path = Object.values(ids);
+  if (single) Object.assign(tables, { [single]: entry });
+  else if (flat) setIn(tables[flat], path.join('/'), entry);
+  else if (nested) setNested(tables[nested], path[0] ?? '', path[1] ?? '', entry);
+  else if (kind === 'assignment') setNested(tables.assignments, ids['service'] ?? '', key, entry);
+  else if (kind === 'move') setIn(tables.moves, key, entry);
 }
 
 /** Checks whether a record is a report that an agent wrote. An invalid report affects nothing but its copy. */
@@ -456,43 +393,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   if (isReport(kind, ids)) return removeReport(tables, key, kind, ids['node_id'] ?? '');
   if (kind === 'assignment') tables.specs.removeAssignment(key);
   if (kind === 'run-spec') for (const waiting of tables.specs.putSpec(key, undefined)) putParsed(tables, waiting);
-  removeRecord(tables, key, kind, ids);
-}
-
-function removeRecord(tables: ClusterTables, key: string, kind: Kind, ids: Record<string, string>): void {
-  touch(tables, kind, ids);
-  removeBackup(tables, kind, ids);
-  const [node, service] = [ids['node_id'] ?? '', ids['service'] ?? ''];
-  if (kind === 'cluster') tables.meta = undefined;
-  else if (kind === 'node') tables.nodes.delete(node);
-  else if (kind === 'liveness') tables.liveness.delete(node);
-  else if (kind === 'service') tables.services.delete(ids['name'] ?? '');
-  else if (kind === 'grant') tables.grants.delete(service);
-  else if (kind === 'quota') tables.quotas.delete(ids['stack'] ?? '');
-  else if (kind === 'secret') tables.secrets.delete(secretKey({ scope: ids['scope'] ?? '', name: ids['name'] ?? '' }));
-  else if (kind === 'service-status') tables.statuses.delete(service);
-  else if (kind === 'call-target') tables.targets.delete(service);
-  else if (kind === 'instance') unnest(tables.instances, service, ids['instance_id'] ?? '');
-  else if (kind === 'assignment') unnest(tables.assignments, service, key);
-  else if (kind === 'volume-order') unnest(tables.orders, node, ids['order_id'] ?? '');
-  else if (kind === 'ingress') tables.ingress.delete(node);
-  else if (kind === 'service-certificate') tables.bindings.delete(service);
-  else if (kind === 'issued-certificate') unnest(tables.issued, service, node);
-  else if (kind === 'node-certificate') tables.nodeBindings.delete(node);
-  else if (kind === 'revoked-certificate') tables.revoked.delete(ids['fingerprint_sha256'] ?? '');
-  else if (kind === 'master-keys') tables.masterKeys = undefined;
-  else if (kind === 'ca') tables.authorities = undefined;
-  else if (kind === 'peer') tables.peers.delete(ids['address'] ?? '');
-  else if (kind === 'rebalance') tables.rebalance = undefined;
-  else if (kind === 'database-change') tables.databaseChanges.delete(service);
-  else if (kind === 'reboot') tables.reboot = undefined;
-  else if (kind === 'controller') tables.controllers.delete(ids['controller_id'] ?? '');
-  else if (kind === 'move') tables.moves.delete(key);
-  else if (kind === 'job-run') unnest(tables.jobRuns, service, ids['run_id'] ?? '');
-  else if (kind === 'revision') unnest(tables.revisions, service, ids['revision'] ?? '');
-  else if (kind === 'volume') unnest(tables.volumes, service, ids['slot'] ?? '');
-  else if (kind === 'service-address') tables.addresses.delete(ids['address'] ?? '');
-  else if (kind === 'policy') tables.policies.delete(ids['policy_id'] ?? '');
+  setRecord(tables, key, { kind, ids }, undefined);
 }
 
 const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'grant', 'policy', 'service-address']);
@@ -509,17 +410,15 @@ function notePorts(tables: ClusterTables, { instance_id: id, listening_ports: po
   if (ports?.length !== tables.instances.get(service)?.get(id)?.record.listening_ports?.length) tables.nameChanges++;
 }
 
-function nest<R>(table: Map<string, Map<string, R>>, outer: string, inner: string, entry: R): void {
-  const row = table.get(outer);
-  if (row) row.set(inner, entry);
-  else table.set(outer, new Map([[inner, entry]]));
+function setIn(table: Map<string, unknown>, id: string, entry: unknown): void {
+  if (entry) table.set(id, entry);
+  else table.delete(id);
 }
 
-function unnest<R>(table: Map<string, Map<string, R>>, outer: string, inner: string): void {
-  const row = table.get(outer);
-  if (!row) return;
-  row.delete(inner);
-  if (row.size === 0) table.delete(outer);
+function setNested(table: Map<string, Map<string, unknown>>, outer: string, inner: string, entry: unknown): void {
+  const row = table.get(outer) ?? new Map<string, unknown>();
+  setIn(row, inner, entry);
+  setIn(table, outer, row.size > 0 ? row : undefined);
 }
 
 /** Returns all entries of a nested table. */

@@ -1,6 +1,6 @@
 // Reads the instances of the services that apps wait for after a boot, and tries the ports of those on other nodes.
 // Guarantees: reads only while an app waits and the store is trusted. No pass waits for it.
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecords } from '#model/validation/parse-entry.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { awaitedServices, calledAddressOf } from '#plan/apps/instances/boot.ts';
@@ -62,8 +62,7 @@ export class Dependencies implements Part {
 
   async #instancesOf(service: string): Promise<DependencyView[]> {
     const { clusterId, store } = this.#options;
-    const parsed = (await store.list(prefixOf(clusterId, 'instance', service))).kvs.map((kv) => parseEntry(clusterId, kv));
-    const records = parsed.flatMap((one) => (one?.ok && one.kind === 'instance' ? [one.entry.record] : []));
+    const records = parseRecords(clusterId, 'instance', (await store.list(prefixOf(clusterId, 'instance', service))).kvs);
     return Promise.all(records.map(async (record) => ({ record, isReachable: await this.#isReachable(record) })));
   }
 

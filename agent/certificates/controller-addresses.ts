@@ -4,7 +4,7 @@
 import { retryOnce } from '#platform/exceptions.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { Files, Log, Store } from '#platform/ports.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecords } from '#model/validation/parse-entry.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { controllersToAsk, signingApis } from '#plan/certificates/controller-order.ts';
@@ -94,8 +94,5 @@ export class KnownControllers {
 }
 
 function controllersOf(mirror: Mirror, clusterId: string, prefix: string): Controller[] {
-  return [...mirror.entries(prefix)].flatMap((kv) => {
-    const parsed = parseEntry(clusterId, kv);
-    return parsed?.ok && parsed.kind === 'controller' ? [parsed.entry.record] : [];
-  });
+  return parseRecords(clusterId, 'controller', mirror.entries(prefix));
 }

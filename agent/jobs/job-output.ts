@@ -5,7 +5,7 @@
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, ClusterStore, Guard, Log, Output, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import type { Assignment, JobOutput } from '#model/core/generated.ts';
 import { reportedKeyOf } from '#model/core/keys.ts';
@@ -158,8 +158,7 @@ export class TaskOutputs implements Part {
     const key = reportedKeyOf(clusterId, nodeId, 'job-output', service, job.run_id, String(job.index));
     if (followed.modRevision === undefined) {
       const { kv } = await store.get(key);
-      const existing = kv && parseEntry(clusterId, kv);
-      const before = existing?.ok ? (existing.entry.record as JobOutput) : undefined;
+      const before = parseRecord(clusterId, 'job-output', kv);
       if ((before?.attempt ?? 0) > job.attempt) return undefined;
       followed.modRevision = kv?.modRevision ?? 0;
       if (before?.instance_id === instance_id && before.text === text) {

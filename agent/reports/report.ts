@@ -7,7 +7,7 @@ import { imageKey } from '#plan/core/node/images-view.ts';
 import { secretVersionsOf } from '#plan/apps/instances/secrets.ts';
 import { hasMeshPorts } from '#plan/network/sidecars/sidecars.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
@@ -236,8 +236,7 @@ export class Reporter {
 
   /** An unreadable report is written again. */
   #parse<K extends ReportKind>(kind: K, kv: KeyValue | undefined): Last<RecordByKind[K]> {
-    const parsed = kv && parseEntry(this.#options.clusterId, kv);
-    return { kv, record: parsed?.ok && parsed.kind === kind ? (parsed.entry.record as RecordByKind[K]) : undefined };
+    return { kv, record: parseRecord(this.#options.clusterId, kind, kv) };
   }
 
   #instanceWrites(view: ReportView): Pending[] {

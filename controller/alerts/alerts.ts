@@ -4,7 +4,7 @@
 // Callers must: call `close`.
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -130,8 +130,7 @@ export class Alerts {
   async #load(term: object, name: string): Promise<Progress> {
     const { clock, clusterId, store } = this.#options;
     const { kv } = await store.get(keyOf(clusterId, 'alert-state', name));
-    const parsed = kv && parseEntry(clusterId, kv);
-    const state = parsed?.ok && parsed.kind === 'alert-state' ? parsed.entry.record : { name, open: [] };
+    const state = parseRecord(clusterId, 'alert-state', kv) ?? { name, open: [] };
     const memory = { startMs: clock.monotonic(), seen: new Map() };
     const progress = { term, memory, state, saved: { state, modRevision: kv?.modRevision ?? 0 }, failures: 0, attemptMs: memory.startMs };
     this.#progress.set(name, progress);

@@ -3,7 +3,7 @@
 // Guarantees: a newer certificate is never replaced by an older one; a failed write is retried.
 import type { Clock, Log, Store, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { CertificateBinding } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -66,8 +66,7 @@ export class LatestBindings {
     const { store, clusterId } = this.#options;
     const key = keyOf(clusterId, 'service-certificate', service);
     const { kv } = await store.get(key);
-    const parsed = kv && parseEntry(clusterId, kv);
-    const before = parsed?.ok ? (parsed.entry.record as CertificateBinding) : undefined;
+    const before = parseRecord(clusterId, 'service-certificate', kv);
     if ((parseTimestamp(before?.last_rotated_at ?? '') ?? 0) > (parseTimestamp(binding.last_rotated_at) ?? 0)) return { writes: [] };
     return { writes: [{ key, value: encodeRecord({ ...before, ...binding }), expect: kv?.modRevision ?? 0 }] };
   }

@@ -7,9 +7,9 @@ import type { Guard, KeyValue } from '#platform/ports.ts';
 import { isLoopback, normalizedIp, senderOf } from '#model/core/address.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { JoinToken, JoinUse, Node, WaitingMachine } from '#model/core/generated.ts';
+import type { JoinUse, Node, WaitingMachine } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type CertificateRequest, readCsr } from '#pki/x509/csr.ts';
@@ -160,8 +160,7 @@ export class Joining {
     // An invalid id is not a key: compare with an empty hash, in the same time.
     const key = keyOf(clusterId, 'join-token', id || 'none');
     const { kv } = await store.get(key);
-    const parsed = kv && parseEntry(clusterId, kv);
-    const record = parsed?.ok ? (parsed.entry.record as JoinToken) : undefined;
+    const record = parseRecord(clusterId, 'join-token', kv);
     const same = timingSafeEqual(Buffer.from(sha256Hex(secret), 'hex'), Buffer.from(record?.hash_sha256 ?? sha256Hex(''), 'hex'));
     if (!record || !same || secret === '') throw new WrongToken();
     return {
@@ -177,8 +176,7 @@ export class Joining {
     const { clusterId, store, clock } = this.#options;
     const key = keyOf(clusterId, 'waiting-machine', facts.request.machine_id);
     const { kv } = await store.get(key);
-    const parsed = kv && parseEntry(clusterId, kv);
-    const record = parsed?.ok ? (parsed.entry.record as WaitingMachine) : undefined;
+    const record = parseRecord(clusterId, 'waiting-machine', kv);
     const verdict = checkMachine(record, facts.keySha256, clock.now());
     if (verdict.action === 'wait') return 'written';
     if (verdict.action === 'list') return (await this.#putWaiting(facts, kv, verdict.isKnown)) ? 'written' : undefined;
@@ -301,8 +299,7 @@ export class Joining {
   /** Whether the node has a certificate that may still be in use. */
   #isCertified(kv: KeyValue | undefined): boolean {
     const { clusterId, clock, known } = this.#options;
-    const parsed = kv && parseEntry(clusterId, kv);
-    const binding = parsed?.ok && parsed.kind === 'node-certificate' ? parsed.entry.record : undefined;
+    const binding = parseRecord(clusterId, 'node-certificate', kv);
     const isRevoked = binding !== undefined && known.revoked.has(binding.fingerprint_sha256);
     return isCertified(binding ?? (kv && 'broken'), isRevoked, clock.now());
   }
@@ -316,8 +313,7 @@ function waitingRefusal(reason: 'other_key_waits' | 'rejected', machineId: strin
 /** Keeps the record of a node that an operator has declared, and only changes its state to `provisioning`, and its address in a mesh. */
 function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node, place: Place | undefined, remote: string): Write[] {
   const ofPeer = place ? [place.write] : [];
-  const parsed = kv && parseEntry(clusterId, kv);
-  const declared = parsed?.ok && parsed.kind === 'node' ? parsed.entry.record : undefined;
+  const declared = parseRecord(clusterId, 'node', kv);
   const isPending = (declared?.state ?? 'pending') === 'pending';
   if (kv && (!declared || (!isPending && !place))) return ofPeer;
   const record: Node = { ...(declared ?? node), ...(isPending && { state: 'provisioning' }) };

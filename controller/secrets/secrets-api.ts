@@ -14,7 +14,7 @@ import {
   type SecretsAnswer,
   type SecretsRequest,
 } from '#api/protocol.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Assignment, BackupRepository, VolumeOrder } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -83,8 +83,7 @@ export class SecretsApi {
       store.get(keyOf(clusterId, 'node', nodeId)),
       store.get(keyOf(clusterId, 'volume-order', nodeId, id)),
     ]);
-    const parsed = node.kv && kv && parseEntry(clusterId, kv);
-    const order = parsed?.ok && parsed.kind === 'volume-order' ? parsed.entry.record : undefined;
+    const order = node.kv && parseRecord(clusterId, 'volume-order', kv);
     if (!order?.repository) throw denied(`the node ${nodeId} has no order ${id} with a repository`);
     return { ...order, repository: order.repository };
   }
@@ -136,8 +135,7 @@ export class SecretsApi {
     const { audit, clock, clusterId, store, vault } = this.#options;
     const read = async (kind: 'ingress' | 'liveness' | 'node') => (await store.get(keyOf(clusterId, kind, nodeId))).kv;
     const [node, liveness, kv] = await Promise.all([read('node'), read('liveness'), read('ingress')]);
-    const parsed = kv && parseEntry(clusterId, kv);
-    const table = parsed?.ok && parsed.kind === 'ingress' ? parsed.entry.record : undefined;
+    const table = parseRecord(clusterId, 'ingress', kv);
     const refusal = routeRefusal({ id: nodeId, exists: node !== undefined, isAlive: liveness !== undefined, table }, asked);
     if (refusal !== undefined) throw denied(refusal);
     if (!('host' in asked)) return { value: (await vault.value(asked)).toString('base64') };

@@ -1,5 +1,5 @@
 // How a person reaches the APIs of a cluster: with which certificate, and at which controllers.
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -57,6 +57,5 @@ export async function withController<R>(
 export async function listedCertificate({ certificate, clusterId, store }: PersonOptions): Promise<ClientCertificate | undefined> {
   if (!certificate) return undefined;
   const { kv } = await store.get(keyOf(clusterId, 'client-certificate', fingerprintSha256(certificate.certPem)));
-  const parsed = kv && parseEntry(clusterId, kv);
-  return parsed?.ok && parsed.kind === 'client-certificate' ? parsed.entry.record : undefined;
+  return parseRecord(clusterId, 'client-certificate', kv);
 }

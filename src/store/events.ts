@@ -5,7 +5,7 @@
 // Callers must: use codes from closed tables, as they become keys, and call `close`.
 import type { Clock, ClusterStore, Files, Guard, KeyValue, Log, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Event } from '#model/core/generated.ts';
 import { keyOf, reportedKeyOf } from '#model/core/keys.ts';
@@ -324,8 +324,7 @@ class Recorder implements EventRecorder {
 }
 
 function knownOf(clusterId: string, kv: KeyValue | undefined): Known {
-  const parsed = kv && parseEntry(clusterId, kv);
-  const event = parsed?.ok && parsed.kind === 'event' ? parsed.entry.record : undefined;
+  const event = parseRecord(clusterId, 'event', kv);
   return { event, modRevision: kv?.modRevision ?? 0, writtenMs: Number.NEGATIVE_INFINITY, windowMs: windowMs.first };
 }
 

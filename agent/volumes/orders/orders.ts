@@ -2,7 +2,7 @@
 // Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their creation. A step that
 // is reported as done or failed never runs again. While the store is not trusted, running handlers continue, and no other begins.
 import type { Entry } from '#model/store/entry.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -68,8 +68,7 @@ export class Orders implements Part {
       ordersOf: (owner) => [...this.#orders.values()].filter((order) => order.owner === owner),
       grantOf: (service) => {
         const kv = mirror().get(keyOf(clusterId, 'grant', service));
-        const parsed = kv && parseEntry(clusterId, kv);
-        return parsed?.ok && parsed.kind === 'grant' ? parsed.entry.record : undefined;
+        return parseRecord(clusterId, 'grant', kv);
       },
       unitOf: (app) =>
         this.#pass?.work

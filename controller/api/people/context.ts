@@ -4,12 +4,11 @@
 import type { WebSocket } from 'ws';
 import { ClusterSecrets } from '#api/cluster-secrets.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
 import type { ImagesContext } from '#ops/images/push.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { CredentialsContext } from '#ops/access/credentials.ts';
-import { entryOf, readOne } from '#ops/store/read.ts';
+import { readRecord } from '#ops/store/read.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
@@ -60,8 +59,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     openAgents: () => Promise.resolve(agentsOf(parts, { person, signal })),
     openSecrets: () => Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request)))),
     async asDeployerOfServer(name, stack) {
-      const found = await readOne(parts, 'service', [name]);
-      const server = found && (entryOf(found)?.record as Service | undefined);
+      const server = await readRecord(parts, 'service', [name]);
       if (!hasRole(person, 'deployer', stack) || !allowedStacksOf(server).includes(stack)) return undefined;
       const role = { role: 'deployer', ...(server?.stack !== undefined && { stack: server.stack }) } as const;
       return contextFor(parts, { ...caller, person: { ...person, roles: [...person.roles, role] } });

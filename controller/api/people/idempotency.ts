@@ -2,7 +2,7 @@
 // Guarantees: the store keeps neither the key nor a secret result, and only a bounded number of requests of each person.
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ApiRequest } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -77,8 +77,7 @@ async function claim(
 }
 
 function earlierResult(clusterId: string, kv: KeyValue | undefined, asked: ApiRequest): unknown {
-  const parsed = kv && parseEntry(clusterId, kv);
-  const earlier = parsed?.ok && parsed.kind === 'api-request' ? parsed.entry.record : undefined;
+  const earlier = parseRecord(clusterId, 'api-request', kv);
   if (earlier && earlier.request_sha256 !== asked.request_sha256)
     throw new PhotonError('invalid_argument', 'was used for another request', { where, next: 'Use a new key for each request' });
   if (earlier?.result !== undefined) return JSON.parse(earlier.result);

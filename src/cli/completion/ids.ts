@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { parseDuration } from '#model/core/duration.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { Service } from '#model/core/generated.ts';
 import { parseKey, prefixOf } from '#model/core/keys.ts';
 import { isServiceSecret, secretName } from '#model/secrets/secrets.ts';
@@ -69,10 +69,7 @@ async function read(store: StoreContext['store'], clusterId: string, records: Re
   const isWhole = records === 'job' || records === 'stack';
   const kind = isWhole ? 'service' : records;
   const { kvs } = await store.list(prefixOf(clusterId, kind), { keysOnly: !isWhole });
-  const serviceIn = (kv: (typeof kvs)[number]): Service | undefined => {
-    const found = parseEntry(clusterId, kv);
-    return found?.ok ? (found.entry.record as Service) : undefined;
-  };
+  const serviceIn = (kv: (typeof kvs)[number]): Service | undefined => parseRecord(clusterId, 'service', kv);
   if (records === 'stack') return [...new Set(kvs.flatMap((kv) => serviceIn(kv)?.stack ?? []))];
   const keys = (records === 'job' ? kvs.filter((kv) => serviceIn(kv)?.kind === 'job') : kvs).map(({ key }) => parseKey(clusterId, key));
   const ids = keys.flatMap((key) => (key?.kind === kind ? [Object.values(key.ids)] : []));

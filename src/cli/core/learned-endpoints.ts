@@ -2,9 +2,8 @@
 // Guarantees: changes no configuration file. What was learned applies only while the file names the same endpoints.
 import { join } from 'node:path';
 import { sha256Hex } from '#model/core/digest.ts';
-import type { Controller } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { reportedEndpoints } from '#plan/store/reported-endpoints.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import type { Environment, GlobalFlags, Settings } from './options.ts';
@@ -25,9 +24,7 @@ export async function openLearnedEndpoints(settings: Settings, flags: GlobalFlag
   const saved = await diskFiles.read(file).catch(() => undefined);
   const endpoints = saved?.match(/^https:\/\/[^/\s]+$/gm) ?? configured;
   const learn = async (context: OpContext): Promise<void> => {
-    const controllers = (await listKind(context, 'controller')).flatMap(
-      (found) => (entryOf(found)?.record as Controller | undefined) ?? [],
-    );
+    const controllers = await readRecords(context, 'controller');
     const reported = reportedEndpoints(endpoints, controllers) ?? endpoints;
     if (reported.join() !== endpoints.join()) await diskFiles.write(file, `${reported.join('\n')}\n`, 0o600);
   };

@@ -3,7 +3,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import { unitPrograms } from '#model/install/installation.ts';
 import { timestamp } from '#model/core/time.ts';
-import { listKind } from '#ops/store/read.ts';
+import { listKind, readRecords } from '#ops/store/read.ts';
 import { loadAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles, writeMasterKey } from '#pki/ca/master-keys.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
@@ -95,7 +95,7 @@ async function placeOfWriter(admin: Admin): Promise<BackupHead['wireguard']> {
   const range = wireguardRangeOf(meta);
   if (range === undefined) return undefined;
   const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
-  const nodes = validRecordsOf(await listKind(admin, 'node'), 'node').flatMap(({ ip, machine_id: id }) => (id ? [[id, ip] as const] : []));
+  const nodes = (await readRecords(admin, 'node')).flatMap(({ ip, machine_id: id }) => (id ? [[id, ip] as const] : []));
   const address = own.find((one) => isInRange(range, one.address))?.address ?? firstAddressOf(range);
   return { range, address, nodes: Object.fromEntries(nodes) };
 }

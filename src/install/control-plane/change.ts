@@ -4,9 +4,8 @@
 import { createReadStream, existsSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Controller } from '#model/core/generated.ts';
 import { etcdPaths } from '#model/install/installation.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import {
   checkVersions,
   clientUrl,
@@ -192,7 +191,7 @@ const rotation = 'docs/control-plane.md#replace-the-ca';
 
 /** The addresses of the running controllers. That of a member is also in its first endpoint, if its API has only names. */
 async function controllerHosts(context: InstallContext): Promise<string[]> {
-  const records = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
+  const records = await readRecords(context, 'controller');
   const addressesIn = (urls: string[]): string[] => urls.map((url) => URL.parse(url)?.hostname ?? '').filter((host) => isIPv4(host));
   return records.flatMap(({ api, endpoints }) => addressesIn(addressesIn(api).length > 0 ? api : endpoints.slice(0, 1)));
 }

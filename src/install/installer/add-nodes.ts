@@ -1,13 +1,12 @@
 // node add: installs PhotonCloud on machines over SSH, and joins them.
 // Guarantees: changes no machine before all were checked. A token is for one node, and is in no argument list. Can be repeated.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Node } from '#model/core/generated.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { findJoinTarget, type NewNodeOptions, refuseIgnoredOptions } from '#ops/certificates/join-target.ts';
 import { createToken, revokeToken } from '#ops/nodes/tokens.ts';
 import { readMeta } from '#ops/network/meta.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import {
   describeScript,
@@ -79,10 +78,6 @@ export async function addNodes(context: InstallContext, hosts: readonly string[]
   }
 }
 
-async function readNodes(context: InstallContext): Promise<Node[]> {
-  return (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
-}
-
 const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingress') === true;
 
 async function examine(
@@ -101,7 +96,7 @@ async function examine(
         next: `Name a package: --release photoncloud_VERSION_${machine.arch}.tar.gz`,
       });
     checkFit(release, meta.format ?? oldestFormat);
-    const nodes = (await readNodes(context)).map(async (one) => ({
+    const nodes = (await readRecords(context, 'node')).map(async (one) => ({
       ...one,
       wasAddedThere: (await rememberedDestination({ ...context, env: options.env }, one)) === shell.name,
     }));
@@ -166,7 +161,7 @@ async function add(context: InstallContext, target: Target, options: AddOptions,
   say(`joining as node/${nodeId}`);
   await join(context, target, options);
   await insist(context.signal, `node/${nodeId} to become active`, async () => {
-    const node = (await readNodes(context)).find(({ node_id: id }) => id === nodeId);
+    const node = (await readRecords(context, 'node')).find(({ node_id: id }) => id === nodeId);
     const isAlive = (await context.store.get(keyOf(context.clusterId, 'liveness', nodeId))).kv !== undefined;
     return (isAlive && (node?.state === 'active' || node?.state === 'draining')) || undefined;
   });

@@ -9,8 +9,7 @@ import { changeSettings } from '#install/machine/settings.ts';
 import { openNodeShell } from '#install/ssh/destinations.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
 import { visible } from '#platform/terminal.ts';
-import { listKind } from '#ops/store/read.ts';
-import { validRecordsOf } from '#plan/core/entries.ts';
+import { readRecords } from '#ops/store/read.ts';
 import type { InstallContext } from '#install/context.ts';
 
 interface ReconnectOptions {
@@ -76,7 +75,7 @@ async function reconnectNodes(
 ): Promise<Reconnected> {
   const { restore, ...restored } = await readRestore(context);
   const others = restored.nodes.filter(({ node_id: id }) => id !== first.node_id);
-  const peers = new Map(validRecordsOf(await listKind(context, 'peer'), 'peer').map((peer) => [peer.address, peer]));
+  const peers = new Map((await readRecords(context, 'peer')).map((peer) => [peer.address, peer]));
   const args = peers.has(ip) ? `${ip} --peer ${quote(JSON.stringify(peers.get(ip)))}` : ip;
   const targets: Target[] = [
     ...others.map((node) => {

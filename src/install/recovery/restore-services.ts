@@ -4,7 +4,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { count } from '#model/core/count.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -201,8 +201,7 @@ async function awaitServices(host: InstallHost, context: InstallContext, missing
 function withAnyRevision({ clusterId }: InstallContext, row: Row): Row {
   const evaluate: Row['evaluate'] = (mirror) => {
     const kv = mirror.get(keyOf(clusterId, 'service-status', row.name));
-    const parsed = kv && parseEntry(clusterId, kv);
-    const status = parsed?.ok && parsed.kind === 'service-status' ? parsed.entry.record : undefined;
+    const status = parseRecord(clusterId, 'service-status', kv);
     if (!status?.observed_mod_revision || ['complete', 'progressing', undefined].includes(status.rollout?.state))
       return row.evaluate(mirror);
     const { completed = 0, desired, ready } = status;

@@ -8,7 +8,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { stateDirectory } from '#platform/user-directories.ts';
 import { openShell, type RootShell, type ShellContext } from './shell.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 
 export interface Destinations {
   clusterId: string;
@@ -68,6 +68,6 @@ export async function openNodeShell(
 
 /** Returns the nodes whose address a controller has verified. */
 export async function verifiedNodes(context: OpContext): Promise<Node[]> {
-  const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+  const nodes = await readRecords(context, 'node');
   return nodes.filter((node) => node.joined_from === undefined);
 }

@@ -1,13 +1,12 @@
 // Gives an operator with the CA directory full access to the store.
 import { readFile } from 'node:fs/promises';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { checkClusterFormat } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { saveCredentials } from './client-config.ts';
-import { entryOf, readOne } from '#ops/store/read.ts';
+import { readRecord } from '#ops/store/read.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { commonCa, type Member, readMember } from './members.ts';
 import type { Store } from '#platform/ports.ts';
@@ -55,7 +54,7 @@ export async function asAdministrator<T, C extends InstallContext>(
   if (!connection) {
     // The configured credentials may still read the CA record; otherwise the newest CA is used.
     const isOutOfReach = members.every(({ anonymous: { answer } }) => answer === 'none' || answer === 'plain');
-    storeCa.learn(isOutOfReach ? undefined : await authoritiesIn(context).catch(() => undefined));
+    storeCa.learn(isOutOfReach ? undefined : await readRecord(context, 'ca', []).catch(() => undefined));
     return act(common);
   }
   const admin = context.over(connection);
@@ -63,7 +62,7 @@ export async function asAdministrator<T, C extends InstallContext>(
   try {
     // The permissions of another format would look like excess ones.
     await checkClusterFormat(admin.store, context.clusterId);
-    storeCa.learn(await authoritiesIn(admin));
+    storeCa.learn(await readRecord(admin, 'ca', []));
     return await act({ ...common, admin, access });
   } finally {
     access.close();
@@ -80,11 +79,6 @@ function refusePlaintext(endpoints: readonly string[]): void {
     expected: 'https',
     next: `To give the store certificates: photoncloud-ctl --endpoints ${endpoints.join().replaceAll('http:', 'https:')} store secure`,
   });
-}
-
-async function authoritiesIn(context: Pick<InstallContext, 'clusterId' | 'store'>): Promise<CertificateAuthorities | undefined> {
-  const found = await readOne(context, 'ca', []);
-  return found && (entryOf(found)?.record as CertificateAuthorities | undefined);
 }
 
 /** Connects with a certificate issued for this run, else with the configured credentials. Undefined if etcd does not accept the CA yet. */

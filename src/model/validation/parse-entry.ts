@@ -1,7 +1,7 @@
 // Reads records from the store: the value with its key and revisions, or what is wrong with it.
 // Guarantees: parseEntry never throws for any value; the ids in an entry's record agree with its key.
 import { idFields, parseKey } from '#model/core/keys.ts';
-import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { ParsedEntry, StoredValue } from '#model/store/entry.ts';
 import { unsupportedFormatIn } from '#model/store/format.ts';
 import { childPath, type Problem, show } from '#model/core/problem.ts';
@@ -26,6 +26,17 @@ export function parseEntry(clusterId: string, kv: StoredValue): ParsedEntry | un
   }
   const entry = { key, modRevision, createRevision, lease, record: result.record, unknown: result.unknown };
   return { ok: true, kind, ids, entry } as ParsedEntry;
+}
+
+/** Returns the record in a stored value, or undefined if the value is absent, invalid, or of another kind. */
+export function parseRecord<K extends Kind>(clusterId: string, kind: K, kv: StoredValue | undefined): RecordByKind[K] | undefined {
+  const parsed = kv && parseEntry(clusterId, kv);
+  return parsed?.ok && parsed.kind === kind ? (parsed.entry.record as RecordByKind[K]) : undefined;
+}
+
+/** Returns the valid records of a kind among stored values. */
+export function parseRecords<K extends Kind>(clusterId: string, kind: K, kvs: Iterable<StoredValue>): RecordByKind[K][] {
+  return [...kvs].map((kv) => parseRecord(clusterId, kind, kv)).filter((record) => record !== undefined);
 }
 
 function parseText(kind: Kind, text: string): ReturnType<typeof validateRecord> {

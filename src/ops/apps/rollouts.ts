@@ -5,7 +5,7 @@ import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
 import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service, ServiceInstance, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { isPromoted, nextNumber, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
@@ -19,7 +19,7 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { writeWithGrant } from '#ops/write/with-grant.ts';
 import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { type Difference, differences } from '#ops/store/differences.ts';
-import { entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { entryOf, listKind, readRecord, readRecords } from '#ops/store/read.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { obstaclesOf } from '#plan/apps/rollouts/progress.ts';
 
@@ -74,7 +74,7 @@ export function pauseRollout(context: OpContext, { service: name }: OfService): 
 /** Continues a paused rollout. Throws `GrantNeeded`, and `conflict` if it waits for a promotion. @role deployer for stacks, changes */
 export async function resumeRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
   await checkMayStart(context, name);
-  const waits = (await statusOf(context, name))?.rollout?.canary?.ready_at !== undefined;
+  const waits = (await readRecord(context, 'service-status', [name]))?.rollout?.canary?.ready_at !== undefined;
   return changeService(context, name, (service) => {
     if (updateSettingsOf(service).paused) return withPause(service, false);
     if (!waits) return service;
@@ -91,7 +91,7 @@ export async function resumeRollout(context: OpContext, { service: name }: OfSer
 export async function promoteRollout(context: OpContext, input: OfService & { revision?: string | undefined }): Promise<Changed> {
   const { service: name } = input;
   await checkMayStart(context, name);
-  const [revisions, status] = await Promise.all([revisionsOf(context, name), statusOf(context, name)]);
+  const [revisions, status] = await Promise.all([revisionsOf(context, name), readRecord(context, 'service-status', [name])]);
   const records = revisions.map(({ record }) => record);
   const { canary, revision: running } = status?.rollout ?? {};
   const { revision = running } = input;
@@ -125,7 +125,7 @@ export async function restartService(
   { keepsPin, service: name }: OfService & { keepsPin?: boolean },
 ): Promise<Changed> {
   await checkMayStart(context, name);
-  const refusal = massLossRefusal(`restart service/${name}`, [(await statusOf(context, name)) ?? {}]);
+  const refusal = massLossRefusal(`restart service/${name}`, [(await readRecord(context, 'service-status', [name])) ?? {}]);
   if (refusal) throw refusal;
   const records = new GrantRecords(context);
   const isHeld = (await records.valid('grant', name)).some((one) => !one.later_revisions) && !(await records.mayGrant());
@@ -149,11 +149,6 @@ async function revisionsOf(context: OpContext, name: string): Promise<Entry<Serv
   const found = await listKind(context, 'revision', [name]);
   const entries = found.flatMap((one) => (entryOf(one) as Entry<ServiceRevision> | undefined) ?? []);
   return entries.sort((a, b) => (b.record.number ?? 0) - (a.record.number ?? 0) || b.createRevision - a.createRevision);
-}
-
-async function statusOf(context: OpContext, name: string): Promise<ServiceStatus | undefined> {
-  const found = await readOne(context, 'service-status', [name]);
-  return found && (entryOf(found)?.record as ServiceStatus | undefined);
 }
 
 /** A shorter prefix could match a revision's id by accident. */
@@ -225,7 +220,7 @@ export interface Undone extends Changed {
  */
 export async function undoRollout(context: OpContext, input: OfService & Consent & { toRevision?: string | undefined }): Promise<Undone> {
   const { service: name, toRevision } = input;
-  const [revisions, status] = await Promise.all([revisionsOf(context, name), statusOf(context, name)]);
+  const [revisions, status] = await Promise.all([revisionsOf(context, name), readRecord(context, 'service-status', [name])]);
   const records = revisions.map(({ record }) => record);
   const { record: stored } = await readValid(context, 'service', [name]);
   const versionsOf = await readVersions(
@@ -261,7 +256,10 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
 
 /** The revision of new instances: the requested one, or the previous one if the requested one failed or awaits its promotion. */
 export async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
-  const [revisions, status] = await Promise.all([revisionsOf(context, service.name), statusOf(context, service.name)]);
+  const [revisions, status] = await Promise.all([
+    revisionsOf(context, service.name),
+    readRecord(context, 'service-status', [service.name]),
+  ]);
   const records = revisions.map(({ record }) => record);
   const requested = requestedRevision(service, records, status);
   if (records.some(({ followed, revision }) => revision === requested && followed?.has_data)) return requested;
@@ -317,13 +315,11 @@ export interface RolloutStatus extends Partial<Pick<ServiceStatus, 'desired' | '
 export async function rolloutStatus(context: OpContext, { service }: OfService): Promise<RolloutStatus> {
   const { record, modRevision } = await readValid(context, 'service', [service]);
   checkRollsOut(record);
-  const status = await statusOf(context, service);
+  const status = await readRecord(context, 'service-status', [service]);
   const requested = { service, mod_revision: modRevision, request: requestIn(record) };
   if (!status) return { ...requested, observed: false };
   const { desired, ready, updated, blocked, rollout } = status;
-  const instances = (await listKind(context, 'instance', [service])).flatMap(
-    (one) => (entryOf(one)?.record as ServiceInstance | undefined) ?? [],
-  );
+  const instances = await readRecords(context, 'instance', [service]);
   const [found] = obstaclesOf(service, status, instances);
   return {
     ...requested,

@@ -2,7 +2,7 @@
 import { passwordSecret } from '#model/backups/backups.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecords } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Backup, BackupRequest } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -14,7 +14,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { parseIds, parseWholeIds } from '#ops/store/kinds.ts';
-import { checkExists, entryOf, listKind } from '#ops/store/read.ts';
+import { checkExists, readRecords } from '#ops/store/read.ts';
 import { completeName } from '#ops/store/short-names.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -44,7 +44,7 @@ export async function slotsNamed(context: OpContext, text: string): Promise<{ se
 export async function listBackups(context: OpContext, { slots }: { slots?: string | undefined }): Promise<ListedBackups[]> {
   await checkExists(context);
   const only = slots === undefined ? undefined : await slotsNamed(context, slots);
-  const all = (await listKind(context, 'backup')).flatMap((found) => (entryOf(found)?.record as Backup | undefined) ?? []);
+  const all = await readRecords(context, 'backup');
   const records = all.filter(({ service, slot }) => !only || (only.service === service && (only.slot ?? slot) === slot));
   if (only && records.length === 0)
     throw new PhotonError('not_found', `there are no backups of ${slots}`, { next: `To make one: photoncloud-ctl backup run ${slots}` });
@@ -133,10 +133,7 @@ function successOf(task: BackupRequest['task'], id: string | undefined, warning:
 
 function progressOf(clusterId: string, mirror: Mirror, service: string, id: string): Progress {
   const recordsBelow = <K extends Kind>(kind: K, first: string): RecordByKind[K][] =>
-    [...mirror.entries(prefixOf(clusterId, kind, first))].flatMap((kv) => {
-      const parsed = parseEntry(clusterId, kv);
-      return parsed?.ok ? [parsed.entry.record as RecordByKind[K]] : [];
-    });
+    parseRecords(clusterId, kind, mirror.entries(prefixOf(clusterId, kind, first)));
   const [request] = recordsBelow('backup-request', service);
   if (!request) return { state: 'failed', text: 'the request is deleted' };
   const { ended_at: endedAt, results = [], slot: only, task } = request;

@@ -3,14 +3,14 @@
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Explained } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
 import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid, validated } from '#ops/store/change.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type GenerationFacts, recordsOf } from '#pki/ca/authority-record.ts';
 import { evaluateRotation, type Rotation } from '#plan/certificates/ca-rotation.ts';
@@ -81,9 +81,7 @@ export async function checkCaRotation(
   const { record } = await readWithoutRotation(context);
   const caId = signingCa(record)?.ca_id;
   if (caId === undefined || caIds.includes(caId)) return record.authorities;
-  const having = (await listKind(context, 'controller'))
-    .flatMap((one) => (entryOf(one)?.record as Controller | undefined) ?? [])
-    .find(({ ca_ids }) => ca_ids.includes(caId));
+  const having = (await readRecords(context, 'controller')).find(({ ca_ids }) => ca_ids.includes(caId));
   if (!having) return record.authorities;
   const name = having.name ?? having.controller_id;
   throw new PhotonError('invalid_argument', `lacks the signing CA ${caId}, which the controller ${name} has`, {

@@ -1,21 +1,13 @@
 // Shared by the operations that let machines join: options for the new node, the state of its id, and the controllers to join.
 import { PhotonError } from '#model/core/errors.ts';
-import type {
-  CertificateAuthorities,
-  CertificateBinding,
-  Controller,
-  JoinToken,
-  Labels,
-  Node,
-  RevokedCertificate,
-} from '#model/core/generated.ts';
+import type { CertificateBinding, JoinToken, Labels } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { refuseNodeFlags } from '#plan/install/flags.ts';
 import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
 import { isCertified, type ClaimedNode } from '#plan/nodes/admission.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { entryOf, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { hostsOfUrls, peersIn } from '#plan/network/wireguard/addresses.ts';
 
 /** Options for the node that a machine becomes. */
@@ -35,8 +27,7 @@ export function grantFields({ roles = [], labels = {}, replace }: NewNodeOptions
 
 /** Throws `invalid_argument` if the node exists with other roles or labels: a join keeps its record. */
 export async function refuseIgnoredOptions(context: OpContext, nodeId: string, options: NewNodeOptions): Promise<void> {
-  const found = await readOne(context, 'node', [nodeId]);
-  const node = found && (entryOf(found)?.record as Node | undefined);
+  const node = await readRecord(context, 'node', [nodeId]);
   if (node) refuseNodeFlags(options, node);
 }
 
@@ -51,8 +42,7 @@ export async function readClaimedNode(context: OpContext, nodeId: string): Promi
   const claimed = { declared: node.kv !== undefined, alive: liveness.kv !== undefined };
   const held = binding && (entryOf(binding)?.record as CertificateBinding | undefined);
   if (!held) return { ...claimed, certified: isCertified(binding && 'broken', false, clock.now()) };
-  const found = await readOne(context, 'revoked-certificate', [held.fingerprint_sha256]);
-  const revocation = found && (entryOf(found)?.record as RevokedCertificate | undefined);
+  const revocation = await readRecord(context, 'revoked-certificate', [held.fingerprint_sha256]);
   const refused = revocation !== undefined && isRefused(revocation, clock.now());
   return { ...claimed, certified: isCertified(held, refused, clock.now()) };
 }
@@ -68,8 +58,7 @@ export interface JoinTarget {
 /** Throws `not_found` if no CA signs, or no running controller has the signing CA. */
 export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
   const { clusterId } = context;
-  const found = await readOne(context, 'ca', []);
-  const record = found && (entryOf(found)?.record as CertificateAuthorities | undefined);
+  const record = await readRecord(context, 'ca', []);
   const signing = record && signingCa(record);
   const root = signing && trustedRoots(record).find(({ ca_id }) => ca_id === signing.root_id);
   if (!root) {
@@ -77,7 +66,7 @@ export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
       next: 'Create one on the machine of a controller: photoncloud-ctl cert init',
     });
   }
-  const living = (await listKind(context, 'controller')).flatMap((one) => (entryOf(one)?.record as Controller | undefined) ?? []);
+  const living = await readRecords(context, 'controller');
   const apis = living.filter(({ ca_ids }) => ca_ids.includes(signing.ca_id)).flatMap(({ api }) => api);
   // A machine is outside the WireGuard mesh until it has joined.
   const inMesh = new Set(peersIn(await listKind(context, 'peer')).valid.map(({ record }) => record.address));

@@ -1,13 +1,13 @@
 // Checks a certificate as a peer in this cluster would.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
+import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { askForTrustedRoots } from '#api/find-root.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readCertificateRecords } from './inventory.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { timestamp } from '#model/core/time.ts';
 import { stream, type WarningEvent } from '#ops/core/stream.ts';
 
@@ -46,7 +46,7 @@ export function verifyCertificate(
 }
 
 async function clusterRoots(context: OpContext, authorities: CertificateAuthorities | undefined): Promise<string> {
-  const controllers = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
+  const controllers = await readRecords(context, 'controller');
   const next = 'Name the roots with --roots';
   if (controllers.length === 0)
     throw new PhotonError('not_found', `no running controller of cluster ${context.clusterId} can send the trusted roots`, { next });

@@ -5,7 +5,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/store/change.ts';
-import { readServices } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { collect, opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
 import { withController } from '#ops/testing/databases.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
@@ -67,7 +67,7 @@ test('a deleted app and a deleted server find their passwords again', async () =
   await apply(context, appOf('web'));
   const both = () => Promise.all(['database.main.admin', 'database.main.web.url'].map((name) => show(context, name)));
   const before = await both();
-  await ops.deleteRecords(context, { kind: 'service', ids: (await readServices(context)).map(({ name }) => name) });
+  await ops.deleteRecords(context, { kind: 'service', ids: (await readRecords(context, 'service')).map(({ name }) => name) });
   await ops.deleteSecret(context, { name: 'database.main.web.url' });
   await ops.createDatabaseServer(context, { image: 'postgres:17', name: server, resources });
   await apply(context, appOf('web'));
@@ -201,7 +201,7 @@ for (const step of ['dump', 'load'])
     assert.equal(outcome, 'failed');
     assert.match(change?.problem ?? '', new RegExp(`main-${step}-.* has failed.* returns to postgres:17`));
     assert.equal((await ops.listDatabases(context))[0]?.problem, change?.problem);
-    assert.deepEqual(await readServices(context), [before]);
+    assert.deepEqual(await readRecords(context, 'service'), [before]);
   });
 
 test('after an upgrade, db create does not start a deleted server on its outdated volume', async () => {
@@ -229,7 +229,7 @@ test('an upgrade completes after its command is interrupted, and only the same c
   assert.partialDeepStrictEqual(await ops.startDatabaseUpgrade(context, input), { request_id: id, under_way: true });
   assert.equal((await withController(context, ops.waitDatabaseChange(context, { server, request_id: id }))).outcome, 'done');
   assert.deepEqual(
-    (await readServices(context)).map(({ after, run }) => [run?.image, after]),
+    (await readRecords(context, 'service')).map(({ after, run }) => [run?.image, after]),
     [['postgres:18', undefined]],
   );
   assert.equal((await withController(context, ops.waitDatabaseChange(context, { server, request_id: 'abcdef' }))).outcome, 'failed');

@@ -8,7 +8,7 @@ import { manifestOf } from '#ops/write/manifest.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { ensureRun } from '#ops/jobs/runs.ts';
 import { checkChange, readValid } from '#ops/store/change.ts';
-import { readOne, readServices } from '#ops/store/read.ts';
+import { readOne, readRecords } from '#ops/store/read.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { hasRole } from '#plan/access/person.ts';
@@ -65,7 +65,7 @@ interface Part {
 }
 
 async function openPart(context: SecretsContext, given: readonly Service[]): Promise<Part> {
-  const services = new Map([...(await readServices(context)), ...given].map((one) => [one.name, one]));
+  const services = new Map([...(await readRecords(context, 'service')), ...given].map((one) => [one.name, one]));
   return { context, services, jobs: new Map(), policies: new Map(), contents: new Map() };
 }
 

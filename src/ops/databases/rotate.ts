@@ -12,7 +12,7 @@ import { addGrant } from '#ops/grants/grants.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { changeRecord } from '#ops/store/change.ts';
-import { readServices } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import {
   type Database,
@@ -51,7 +51,7 @@ export async function startDatabaseRotation(
   { database: only, server: name, ...consent }: Consent & { server: string; database?: string | undefined },
 ): Promise<StartedRotation> {
   const server = await readServer(context, name);
-  const services = await readServices(context);
+  const services = await readRecords(context, 'service');
   const databases = databasesOn(server.service, services).filter((one) => (only ?? sqlNameOf(one)) === sqlNameOf(one));
   if (databases.length === 0)
     throw new PhotonError('not_found', `has no database${only === undefined ? '' : ` ${only}`}`, {

@@ -6,7 +6,7 @@ import type { SecretId } from '#model/secrets/secrets.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Changed, changeRecord, readValid, validated } from '#ops/store/change.ts';
-import { checkExists, entryOf, idsOfFound, listKind, readOne, readServices } from '#ops/store/read.ts';
+import { checkExists, entryOf, idsOfFound, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -91,8 +91,7 @@ async function refuseOtherData(context: OpContext, { service: { name, run } }: S
 }
 
 export async function volumeOf(context: OpContext, server: string): Promise<Volume | undefined> {
-  const found = await readOne(context, 'volume', [server, '0']);
-  return found && (entryOf(found)?.record as Volume | undefined);
+  return readRecord(context, 'volume', [server, '0']);
 }
 
 /** Throws as `readValid`, and `invalid_argument` for another service. */
@@ -136,7 +135,7 @@ export interface ListedServer {
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
   const [services, found, changed] = await Promise.all([
-    readServices(context),
+    readRecords(context, 'service'),
     listKind(context, 'service-status'),
     listKind(context, 'database-change'),
   ]);

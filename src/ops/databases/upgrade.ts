@@ -3,7 +3,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
-import { readServices } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { type Server, serverOf } from '#plan/databases/records.ts';
 import { planDatabaseUpgrade, upgradeOf } from '#plan/databases/upgrade.ts';
 import { readServer, unknownImage, volumeOf, wholeImage } from './servers.ts';
@@ -32,7 +32,7 @@ export async function startDatabaseUpgrade(
   const last = await readLastChange(context, name, ({ upgrade }) => upgrade?.image === image);
   if (last.change && last.change.outcome === undefined) return { image, request_id: last.change.request_id, under_way: true };
   // The record of its change was deleted.
-  const isBegun = upgradeOf(server.service, await readServices(context)) !== undefined;
+  const isBegun = upgradeOf(server.service, await readRecords(context, 'service')) !== undefined;
   if (isBegun && server.image !== image)
     throw new PhotonError('conflict', `its upgrade to ${server.image} has not ended`, {
       where: `service/${name}`,

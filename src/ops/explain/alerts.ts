@@ -8,7 +8,7 @@ import { alertSecret } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { changeRecord, validated, writeNamed } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { checkExists, entryOf, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { checkExists, listKind, notFound, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 
@@ -62,20 +62,13 @@ export async function deleteAlertChannel(context: SecretsContext, input: { name:
 /** Lists the channels for alerts. @role viewer */
 export async function listAlertChannels(context: OpContext): Promise<ListedAlertChannel[]> {
   await checkExists(context);
-  const channels = (await listKind(context, 'alert-channel')).flatMap(
-    (found) => (entryOf(found)?.record as AlertChannel | undefined) ?? [],
-  );
+  const channels = await readRecords(context, 'alert-channel');
   return Promise.all(
     channels.map(async ({ test_id: _test, url_version: _version, ...channel }) => {
-      const { failure, open = [] } = (await stateOf(context, channel.name)) ?? {};
+      const { failure, open = [] } = (await readRecord(context, 'alert-state', [channel.name])) ?? {};
       return { ...channel, open: open.length, ...(failure && { failure }) };
     }),
   );
-}
-
-async function stateOf(context: OpContext, name: string): Promise<AlertState | undefined> {
-  const found = await readOne(context, 'alert-state', [name]);
-  return found && (entryOf(found)?.record as AlertState | undefined);
 }
 
 const testTimeoutMs = 120_000;
@@ -98,7 +91,7 @@ export async function* testAlertChannel(context: OpContext, input: { name: strin
       const awaited = kv ? 'the leading controller to send the test, and the receiver to answer' : 'a controller: none leads';
       yield { type: 'note', message: `waiting for ${awaited} (${Math.round((endMs - clock.monotonic()) / 1000)} s left)` };
     }
-    const { failure, test_id: tested } = (await stateOf(context, name)) ?? {};
+    const { failure, test_id: tested } = (await readRecord(context, 'alert-state', [name])) ?? {};
     if (tested !== id) continue;
     if (!failure) return { name };
     const next = nextStep('alert_failed', {}, { channel: name });

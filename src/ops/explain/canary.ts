@@ -1,10 +1,9 @@
 // Compares the error rate of a service's canaries with that of its old instances, as their sidecars count it.
 // Guarantees: writes no figure to the store, and asks only the nodes of the instances.
 import { desiredOf } from '#model/apps/defaults.ts';
-import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
 import { callsByRevision, type RevisionCalls } from '#plan/explain/usage/calls.ts';
 import type { AgentsContext, Unanswered } from '#ops/core/agents.ts';
 import { askNodes } from './usage.ts';
@@ -22,12 +21,9 @@ export interface CanaryCalls {
  */
 export async function compareCanary(context: AgentsContext, input: { service: string }): Promise<CanaryCalls> {
   const { name } = (await readValid(context, 'service', [idOf('service', input.service)])).record;
-  const status = await readOne(context, 'service-status', [name]);
-  const { rollout } = (status && (entryOf(status)?.record as ServiceStatus | undefined)) ?? {};
+  const { rollout } = (await readRecord(context, 'service-status', [name])) ?? {};
   if (!rollout?.canary) return { revisions: [], unanswered: [] };
-  const instances = (await listKind(context, 'instance', [name]))
-    .flatMap((one) => (entryOf(one)?.record as ServiceInstance | undefined) ?? [])
-    .filter((one) => desiredOf(one) === 'running');
+  const instances = (await readRecords(context, 'instance', [name])).filter((one) => desiredOf(one) === 'running');
   const nodes = [...new Set(instances.map(({ node_id: id }) => id))];
   const { answers, unanswered } = await askNodes(context, nodes, (agents, id, signal) => agents.calls(id, name, signal));
   return { revisions: callsByRevision(instances, rollout.revision, answers), unanswered };

@@ -5,7 +5,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { readEvents, subjectOfRecord } from './events.ts';
 import { listed, type ListedRecord, type Selection } from '#ops/records/get.ts';
 import { kindOf, parseIds } from '#ops/store/kinds.ts';
-import { entryOf, findRecords, type Found, idsOfFound, kindOfFound, listKind, readOne } from '#ops/store/read.ts';
+import { entryOf, findRecords, type Found, idsOfFound, kindOfFound, listKind, readOne, readRecord } from '#ops/store/read.ts';
 
 /** One result of `describeRecords`. */
 export interface Description extends ListedRecord {
@@ -26,8 +26,7 @@ export async function describeRecords(context: OpContext, { kind: name, ids = []
   for (const id of ids) found.push(...(await findRecords(context, kind, parseIds(kind, id))).found);
   const descriptions: Description[] = [];
   for (const one of found) {
-    const stored = kind === 'service' ? await readOne(context, 'service-status', idsOfFound(one)) : undefined;
-    const status = stored && (entryOf(stored)?.record as ServiceStatus | undefined);
+    const status = kind === 'service' ? await readRecord(context, 'service-status', idsOfFound(one)) : undefined;
     descriptions.push({ ...listed(one), ...(status && { status }), related: (await relatedTo(context, one)).map(listed) });
   }
   return descriptions;

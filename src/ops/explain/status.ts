@@ -1,5 +1,5 @@
 // Reads an overview of the cluster, and its problems.
-import type { ClusterMeta, WaitingMachine } from '#model/core/generated.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
 import { clusterPrefix, keyOf, leaderKey, parseKey } from '#model/core/keys.ts';
 import { isKnown } from '#plan/core/finding.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
@@ -8,7 +8,7 @@ import { type ClusterStatus, summarizeCluster } from '#plan/explain/status/statu
 import type { OpContext } from '#ops/core/context.ts';
 import { inspectStore } from '#ops/store/inspect.ts';
 import { lastReadable } from '#ops/store/history.ts';
-import { checkExists, entryOf, listKind } from '#ops/store/read.ts';
+import { checkExists, readRecords } from '#ops/store/read.ts';
 import { readCluster } from '#ops/store/snapshot.ts';
 
 /**
@@ -32,9 +32,7 @@ async function readFacts(context: OpContext): Promise<ProblemFacts & { revision:
   const own = `${clusterPrefix(clusterId)}controller/`;
   const meta = kvs.find(({ key }) => key === keyOf(clusterId, 'cluster'));
   const previous = meta && (await lastReadable(context, meta.key, meta.modRevision));
-  const machines = (await listKind(context, 'waiting-machine')).flatMap(
-    (one) => (entryOf(one)?.record as WaitingMachine | undefined) ?? [],
-  );
+  const machines = await readRecords(context, 'waiting-machine');
   return {
     stacks,
     leader: kvs.find(({ key }) => key === leaderKey(clusterId))?.value,

@@ -5,7 +5,7 @@ import type { LocalImage } from '#api/image-protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkExists, entryOf, listKind } from '#ops/store/read.ts';
+import { checkExists, readRecords } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { stream, type WarningEvent } from '#ops/core/stream.ts';
 import { ruleAgainstPushes } from '#plan/grants/node-policy.ts';
@@ -201,7 +201,7 @@ async function untilReported(context: OpContext, results: readonly PushedImage[]
   const { clock, signal } = context;
   const untilMs = clock.monotonic() + reportPatienceMs;
   while (!signal.aborted && clock.monotonic() < untilMs) {
-    const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+    const nodes = await readRecords(context, 'node');
     const isReported = ({ image, node_id: id }: PushedImage): boolean =>
       nodes.some((one) => one.node_id === id && one.images?.includes(image));
     if (results.every((one) => one.action === 'failed' || isReported(one))) return;

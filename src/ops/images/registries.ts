@@ -1,10 +1,9 @@
 // Saves, lists and deletes the cluster's logins for registries. No operation returns a login.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Secret } from '#model/core/generated.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
 import { isRegistryHost, loginId, loginIn, passwordProblem, type RegistryPassword } from '#plan/secrets/logins.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkExists, entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { checkExists, readOne, readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 
@@ -44,9 +43,8 @@ export async function logoutRegistry(context: SecretsContext, name: LoginName): 
 /** Lists the logins for registries: those for all services first, then by stack. @role viewer for stacks */
 export async function listLogins(context: OpContext): Promise<(LoginName & { updated_at: string; updated_by: string })[]> {
   await checkExists(context);
-  return (await listKind(context, 'secret')).flatMap((found) => {
-    const secret = entryOf(found)?.record as Secret | undefined;
-    const [name, current] = [secret && loginIn(secret), secret?.versions[0]];
+  return (await readRecords(context, 'secret')).flatMap((secret) => {
+    const [name, current] = [loginIn(secret), secret.versions[0]];
     return name && current ? [{ ...name, updated_at: current.created_at, updated_by: current.created_by }] : [];
   });
 }

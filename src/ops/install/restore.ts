@@ -1,19 +1,20 @@
 // What follows the restore of a cluster from its backup, or a new address of its first machine.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { nodeAtAddress, type Restore, type Restored } from '#plan/install/recovery/restore.ts';
 import { raisedEpoch } from '#plan/store/migration.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 
 /** Returns the records to compare with the nodes. `restore`: absent unless a restore waits for its confirmation. @role viewer */
 export async function readRestore(context: OpContext): Promise<Restored & { restore?: Restore }> {
-  const all = async <K extends Kind>(kind: K): Promise<RecordByKind[K][]> =>
-    (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as RecordByKind[K] | undefined) ?? []);
   const { restore } = (await readValid(context, 'cluster', [])).record;
-  const [nodes, assignments, volumes] = await Promise.all([all('node'), all('assignment'), all('volume')]);
+  const [nodes, assignments, volumes] = await Promise.all([
+    readRecords(context, 'node'),
+    readRecords(context, 'assignment'),
+    readRecords(context, 'volume'),
+  ]);
   return { nodes, assignments, volumes, ...(restore?.confirmed === false && { restore }) };
 }
 

@@ -3,7 +3,7 @@
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Grant, JobRun, MTLSPolicy, Run, Service, ServiceRevision } from '#model/core/generated.ts';
+import type { JobRun, Run, Service } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Agents, AgentsContext, PlacedInstance } from '#ops/core/agents.ts';
 import type { LogEvent } from '#ops/logs/merger.ts';
@@ -16,7 +16,7 @@ import { type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
 import { checkChange, readValid } from '#ops/store/change.ts';
 import { deleteFound } from '#ops/write/delete.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import type { WarningEvent } from '#ops/core/stream.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
@@ -99,8 +99,7 @@ async function confirmRecords(context: OpContext, service: Service, changes: Cha
     return await confirmedGrants(context, changes.map(subjectOf), consent);
   } catch (thrown) {
     if (!(thrown instanceof GrantNeeded)) throw thrown;
-    const found = await readOne(context, 'grant', [service.name]);
-    if (!isGrantedAsItIs(service, found && (entryOf(found)?.record as Grant | undefined))) throw thrown;
+    if (!isGrantedAsItIs(service, await readRecord(context, 'grant', [service.name]))) throw thrown;
     throw new GrantNeeded(
       thrown.requests.map((one) => ({ ...one, is_seen: true })),
       thrown.mayGrant,
@@ -120,7 +119,7 @@ async function planRecords(context: OpContext, service: Service, input: OneOff):
   const { name, run } = service;
   if (!run) throw new PhotonError('invalid_argument', 'has no run, so there is nothing to start', { where: `service/${name}` });
   const job = oneOffJob({ ...service, run }, input, await digestOf(context, service));
-  const stored = (await listKind(context, 'policy')).flatMap((one) => (entryOf(one)?.record as MTLSPolicy | undefined) ?? []);
+  const stored = await readRecords(context, 'policy');
   const policies = oneOffPolicies(service, job, stored).map((policy) => ['policy', policy.policy_id, policy] as const);
   const manifests = [['service', job.name, job] as const, ...policies].map(([kind, id, record]) => {
     checkChange(kind, [id], record);
@@ -133,8 +132,7 @@ async function planRecords(context: OpContext, service: Service, input: OneOff):
 }
 
 async function digestOf(context: OpContext, service: Service): Promise<string | undefined> {
-  const found = await listKind(context, 'revision', [service.name]);
-  const revisions = found.flatMap((one) => (entryOf(one)?.record as ServiceRevision | undefined) ?? []);
+  const revisions = await readRecords(context, 'revision', [service.name]);
   const requested = requestedRevision(service, revisions);
   return revisions.find(({ revision }) => revision === requested)?.image_digest;
 }

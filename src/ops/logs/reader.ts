@@ -2,7 +2,7 @@
 // Guarantees: an instance's lines arrive once and in order, also after lost connections. After the end of an instance, its last lines are
 // read from what its node keeps.
 import { type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecords } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode } from '#model/core/errors.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -82,10 +82,8 @@ export class LogReader {
 
   #current(subject: LogSubject): PlacedInstance[] {
     const { context, mirror } = this.#options;
-    return [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => {
-      const parsed = parseEntry(context.clusterId, kv);
-      return parsed?.ok && parsed.kind === 'instance' && isSelected(subject, parsed.entry.record) ? [parsed.entry.record] : [];
-    });
+    const instances = parseRecords(context.clusterId, 'instance', mirror.entries(prefixOf(context.clusterId, 'instance')));
+    return instances.filter((one) => isSelected(subject, one));
   }
 
   /** Instances that are gone are only asked for if the subject names them, or is a job that has ended. */

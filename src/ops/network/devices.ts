@@ -6,8 +6,7 @@ import { endpointAt, isInRange, wireguardRangeOf } from '#model/network/wireguar
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid, validated } from '#ops/store/change.ts';
-import { listKind } from '#ops/store/read.ts';
-import { validRecordsOf } from '#plan/core/entries.ts';
+import { listKind, readRecords } from '#ops/store/read.ts';
 import { assignAddress, hostsOfUrls, peersIn } from '#plan/network/wireguard/addresses.ts';
 
 /** What a device needs for its configuration. */
@@ -35,11 +34,9 @@ export async function addDevice(context: OpContext, { name, publicKey }: { name:
     throw new PhotonError('unsupported', 'this cluster has no WireGuard mesh', {
       next: 'A cluster gets one from: photoncloud-ctl install --network wireguard. To reach one service: photoncloud-ctl port-forward',
     });
-  const apis = validRecordsOf(await listKind(context, 'controller'), 'controller').flatMap(({ api }) => api);
+  const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
   const dashboards = apis.filter((api) => isInRange(range, hostsOfUrls([api]).join()));
-  const ingress = validRecordsOf(await listKind(context, 'node'), 'node').flatMap(({ ip, roles }) =>
-    roles?.includes('ingress') ? [ip] : [],
-  );
+  const ingress = (await readRecords(context, 'node')).flatMap(({ ip, roles }) => (roles?.includes('ingress') ? [ip] : []));
   return retryOnConflict(async () => {
     const peers = peersIn(await listKind(context, 'peer'));
     if (peers.valid.some(({ record }) => record.type === 'device' && record.name === name))

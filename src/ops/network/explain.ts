@@ -12,7 +12,7 @@ import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } fro
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
-import { entryOf, type Found, idsOfFound, listKind, readOne } from '#ops/store/read.ts';
+import { entryOf, type Found, idsOfFound, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { readMeta } from './meta.ts';
 
 type Resolved = ReturnType<typeof resolvePolicy>;
@@ -132,13 +132,11 @@ function hasLocalPorts(service: Service): boolean {
 
 /** The node with all ready instances of the target, if the source runs there too. */
 async function sharedNode(context: OpContext, source: string, target: string): Promise<Node | undefined> {
-  const instancesOf = async (service: string): Promise<ServiceInstance[]> =>
-    (await listKind(context, 'instance', [service])).flatMap((one) => (entryOf(one)?.record as ServiceInstance | undefined) ?? []);
+  const instancesOf = async (service: string): Promise<ServiceInstance[]> => await readRecords(context, 'instance', [service]);
   const [callers, called] = await Promise.all([instancesOf(source), instancesOf(target)]);
   const id = readyOnOneNode(called)[0]?.node_id;
   if (id === undefined || !callers.some(({ node_id: other }) => other === id)) return undefined;
-  const found = await readOne(context, 'node', [id]);
-  return found && (entryOf(found)?.record as Node | undefined);
+  return readRecord(context, 'node', [id]);
 }
 
 async function unknownService(context: OpContext, name: string): Promise<string> {

@@ -1,10 +1,9 @@
 // Reads the calls that nodes have reported, and suggests policies for them.
 import type { ClusterMeta, MTLSPolicy, Service, ServiceInstance } from '#model/core/generated.ts';
-import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { type Suggestions, suggestPolicies } from '#plan/network/policies/suggested-policies.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
+import { entryOf, idsOfFound, listKind, readRecords } from '#ops/store/read.ts';
 import { documentKind } from '#ops/store/kinds.ts';
 import { readMeta } from './meta.ts';
 
@@ -41,9 +40,9 @@ export async function readSuggestions(
   written: readonly MTLSPolicy[] = [],
 ): Promise<Suggestions> {
   const [reports, policies, instances, services] = await Promise.all([
-    recordsOf(context, 'calls'),
+    readRecords(context, 'calls'),
     policiesWith(context, written),
-    recordsOf(context, 'instance'),
+    readRecords(context, 'instance'),
     listKind(context, 'service'),
   ]);
   const meshed = new Set(
@@ -64,7 +63,7 @@ export async function readSuggestions(
 
 /** The policies in the store after others are written. */
 export async function policiesWith(context: OpContext, written: readonly MTLSPolicy[]): Promise<MTLSPolicy[]> {
-  const existing = await recordsOf(context, 'policy');
+  const existing = await readRecords(context, 'policy');
   return [...new Map([...existing, ...written].map((policy) => [policy.policy_id, policy])).values()];
 }
 
@@ -73,10 +72,6 @@ export function describeIncomplete({ incomplete }: Suggestions): string | undefi
   if (incomplete.length === 0) return undefined;
   const nodes = incomplete.map(({ node, services }) => `${node} (${services.join(', ')})`).join(', ');
   return `callers may be missing, as these nodes have not reported them for a whole day: ${nodes}`;
-}
-
-async function recordsOf<K extends Kind>(context: OpContext, kind: K): Promise<RecordByKind[K][]> {
-  return (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as RecordByKind[K] | undefined) ?? []);
 }
 
 function placesOf(instances: readonly ServiceInstance[]): Map<string, Set<string>> {

@@ -3,10 +3,10 @@
 import { highestPort, type TunnelRequest } from '#api/tunnel-protocol.ts';
 import { hasEveryPort } from '#model/network/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseIds } from '#ops/store/kinds.ts';
-import { checkExists, entryOf, findRecords, idsOfFound, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { checkExists, findRecords, idsOfFound, listKind, notFound, readOne, readRecord } from '#ops/store/read.ts';
 import { chooseInstance, isReady } from '#plan/network/tunnels/choice.ts';
 import type { Agents } from '#ops/core/agents.ts';
 
@@ -41,8 +41,7 @@ export async function findTunnelDestination(context: OpContext, { ports, subject
   // Reads once first: an unreachable store fails at once.
   await checkExists(context);
   const destination = await destinationOf(context, subject);
-  const found = await readOne(context, 'service', [destination.service]);
-  const service = found && (entryOf(found)?.record as Service | undefined);
+  const service = await readRecord(context, 'service', [destination.service]);
   const port = service?.ports[service.protocol];
   if (service && port === undefined && hasEveryPort(service) && ports.every(({ local, remote }) => remote ?? local))
     return { ...destination, same_ports: true };

@@ -9,7 +9,7 @@ import { type Changed, changeRecord } from '#ops/store/change.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { drainProgress } from './drain-progress.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { entryOf, listKind, readRecords } from '#ops/store/read.ts';
 import { tableReader } from '#ops/store/snapshot.ts';
 import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
 import { type MoveInput, moveOptionsOf, movePrefixes } from '#ops/moves/moves.ts';
@@ -73,7 +73,7 @@ export async function startDrain(
   settings?: Pick<Node, 'leave_data' | 'move_options'>,
 ): Promise<DrainStarted> {
   const node = idOf('node', input.node);
-  const nodes = (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
+  const nodes = await readRecords(context, 'node');
   const refusal = massLossRefusal(`drain node/${node}`, nodes, `; or run photoncloud-ctl node drain ${node} --force`);
   let warnings: string[] = [];
   const changed = await changeRecord(context, 'node', [node], (record) => {

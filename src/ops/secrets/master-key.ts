@@ -1,9 +1,8 @@
 // Rotates, seals and unseals the master key. Controllers do the work, and finish it also if the caller ends.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Controller } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { type KeyAnswer, type KeyRequest, rotationStep } from '#plan/secrets/master-keys.ts';
 import { parseShare } from '#plan/secrets/shares.ts';
 
@@ -14,10 +13,6 @@ export interface KeysContext extends OpContext {
 
 const checkMs = 200;
 const patienceMs = 600_000;
-
-async function liveControllers(context: OpContext): Promise<Controller[]> {
-  return (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined) ?? []);
-}
 
 /** Returns the shares of a new key, which has no effect until `rotateKey` gets them. Throws as `rotateKey`. @role operator, secret */
 export async function splitNewKey(context: KeysContext, input: Pick<KeyRequest, 'is_lost'>): Promise<{ key_id: string; shares: string[] }> {
@@ -42,7 +37,7 @@ export async function* rotateKey(
     const { record } = await readValid(context, 'master-keys', []);
     if ((record.next ?? record.current) !== id)
       throw new PhotonError('conflict', `another rotation has replaced the key ${id}`, { next: 'See: photoncloud-ctl audit list' });
-    const step = rotationStep(record, id, await liveControllers(context));
+    const step = rotationStep(record, id, await readRecords(context, 'controller'));
     if (step === undefined) {
       if (isStolen) await context.askAboutKey({ action: 'replace-own' });
       return { key_id: id };
@@ -66,7 +61,7 @@ export async function unsealKey(
 ): Promise<{ shares_needed: number; warnings: string[] }> {
   for (const share of shares) parseShare(share);
   // The record of a killed controller stays for a moment, beside that of its successor.
-  const apis = new Map((await liveControllers(context)).flatMap(({ api }) => (api.length > 0 ? [[api.join(), api]] : [])));
+  const apis = new Map((await readRecords(context, 'controller')).flatMap(({ api }) => (api.length > 0 ? [[api.join(), api]] : [])));
   const answers = await Promise.allSettled([...apis.values()].map((api) => context.askAboutKey({ action: 'unseal', shares }, api)));
   const needed = answers.flatMap((one) => (one.status === 'fulfilled' ? (one.value.shares_needed ?? []) : []));
   const errors = answers.flatMap((one) => (one.status === 'rejected' ? asPhotonError(one.reason) : []));

@@ -17,7 +17,7 @@ import {
 import type { OpContext } from '#ops/core/context.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { readValid } from '#ops/store/change.ts';
-import { checkExists, entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { checkExists, entryOf, listKind, readOne, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { routeSecretsOf, secretsOf } from '#plan/secrets/used.ts';
 import { findUsers } from '#store/secrets/uses.ts';
@@ -77,7 +77,7 @@ export interface ListedSecret extends ListedVersion {
 }
 
 async function readUses(context: OpContext): Promise<(id: SecretId, version?: string) => string[]> {
-  const services = (await listKind(context, 'service')).flatMap((found) => (entryOf(found)?.record as Service | undefined) ?? []);
+  const services = await readRecords(context, 'service');
   const uses = Map.groupBy(
     services.flatMap((service) =>
       [...secretsOf(service), ...routeSecretsOf(service).map((id) => ({ ...id, version: undefined }))].map((used) => ({

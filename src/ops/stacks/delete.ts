@@ -5,7 +5,7 @@ import type { Service, Volume } from '#model/core/generated.ts';
 import { isOfDeployment } from '#model/secrets/secrets.ts';
 import { refuseServerInUse } from '#ops/write/database-guards.ts';
 import { deleteFound } from '#ops/write/delete.ts';
-import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
+import { entryOf, idsOfFound, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { builtImagesOf } from '#plan/stacks/built-images.ts';
@@ -45,7 +45,7 @@ export async function* deleteStack(
   const created = secrets.filter((name) => !isOfDeployment(name));
   if (created.length > 0)
     yield { type: 'note', message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}` };
-  const volumes = (await listKind(context, 'volume')).flatMap((one) => (entryOf(one)?.record as Volume | undefined) ?? []);
+  const volumes = await readRecords(context, 'volume');
   const kept = volumes.filter(({ service }) => names.includes(service));
   if (kept.length > 0) for (const message of describeData(kept)) yield { type: 'note', message };
   const built = [...builtImagesOf(services.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? [])).keys()];

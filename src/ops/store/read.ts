@@ -2,7 +2,6 @@
 import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
 import { idFields, isReportedKind, keyOf, prefixOf, type ReportedKind, reportsPrefix, root } from '#model/core/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import { withRunSpecs } from '#model/apps/run-specs.ts';
@@ -76,9 +75,15 @@ async function listReported(context: Reader, kind: ReportedKind, ids: readonly s
   return all.filter((found) => isAmong(found, kind, ids));
 }
 
-/** Returns the valid services. */
-export async function readServices(context: OpContext): Promise<Service[]> {
-  return (await listKind(context, 'service')).flatMap((found) => (entryOf(found)?.record as Service | undefined) ?? []);
+/** Returns the valid records of a kind, or those below the given ids, sorted by key. */
+export async function readRecords<K extends Kind>(context: Reader, kind: K, ids: readonly string[] = []): Promise<RecordByKind[K][]> {
+  return (await listKind(context, kind, ids)).flatMap((found) => (found.ok ? [found.entry.record as RecordByKind[K]] : []));
+}
+
+/** Returns one record, or undefined if it does not exist or is invalid. */
+export async function readRecord<K extends Kind>(context: Reader, kind: K, ids: readonly string[]): Promise<RecordByKind[K] | undefined> {
+  const found = await readOne(context, kind, ids);
+  return found?.ok ? (found.entry.record as RecordByKind[K]) : undefined;
 }
 
 /** One record; undefined if it does not exist. */

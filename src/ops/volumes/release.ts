@@ -5,7 +5,7 @@ import type { Volume } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { deleteFound } from '#ops/write/delete.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
-import { entryOf, type Found, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { entryOf, type Found, listKind, notFound, readOne, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 
 /** Many clusters have no volume, so it is no sign of a wrong `--cluster`. */
@@ -46,7 +46,7 @@ async function sharingWith(
   { node_id: node, service: own, sources }: Volume,
   released: ReadonlySet<string>,
 ): Promise<string[]> {
-  const all = (await listKind(context, 'volume')).flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []);
+  const all = await readRecords(context, 'volume');
   return all
     .filter((other) => other.service !== own && other.node_id === node && other.sources.some((source) => sources.includes(source)))
     .map(({ service, slot }) => `${service}/${slot}`)

@@ -8,7 +8,7 @@ import type { Explained } from '#model/explain/reasons.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { refuseScaledServer } from './database-guards.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { changeBeyondQuota } from '#plan/placement/quotas.ts';
 import { changeBeyondSize } from '#plan/placement/sizes.ts';
 
@@ -56,11 +56,9 @@ export async function checkQuotas(context: OpContext, planned: readonly Planned[
     refuse(changeBeyondSize('service', (record as Service).name, before ? [before as Service] : [], [record as Service]));
   const stacks = new Set(services.flatMap(({ stack }) => stack ?? []));
   if (stacks.size === 0) return;
-  const stored = async <R>(kind: Kind): Promise<R[]> =>
-    (await listKind(context, kind)).flatMap((found) => (entryOf(found)?.record as R | undefined) ?? []);
   const given = planned.flatMap(({ kind, record }) => (kind === 'quota' ? [record as Quota] : []));
-  const quotas = new Map([...(await stored<Quota>('quota')), ...given].map((quota) => [quota.stack, quota]));
-  const before = await stored<Service>('service');
+  const quotas = new Map([...(await readRecords(context, 'quota')), ...given].map((quota) => [quota.stack, quota]));
+  const before = await readRecords(context, 'service');
   const replaced = new Set([...deleted, ...services.map(({ name }) => name)]);
   const after = [...before.filter(({ name }) => !replaced.has(name)), ...services];
   for (const name of stacks) {

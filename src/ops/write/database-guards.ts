@@ -1,9 +1,9 @@
 // Refuses changes that would leave an app with an empty database or none, or warns of them.
 // Guarantees: writes nothing. Each refusal is an `invalid_argument`.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Backup, Service } from '#model/core/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
-import { entryOf, listKind, readServices } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import {
   checkRenames,
   deletionRefusal,
@@ -20,12 +20,12 @@ function errorOf({ message, next, service }: Objection, verb: 'written' | 'delet
 
 /** Throws if the change adds instances to a database server. */
 export async function refuseScaledServer(context: OpContext, before: Service | undefined, after: Service): Promise<void> {
-  if (scalesServer(before, after)) throw errorOf(scaleRefusal(after, await readServices(context)), 'written');
+  if (scalesServer(before, after)) throw errorOf(scaleRefusal(after, await readRecords(context, 'service')), 'written');
 }
 
 /** Throws if one of the deleted services is a database server whose consumers stay. */
 export async function refuseServerInUse(context: OpContext, deleted: readonly string[]): Promise<void> {
-  const services = await readServices(context);
+  const services = await readRecords(context, 'service');
   const refusal = await compute(context, () => deletionRefusal(deleted, services, context.stacks));
   if (refusal) throw errorOf(refusal, 'deleted');
 }
@@ -33,8 +33,7 @@ export async function refuseServerInUse(context: OpContext, deleted: readonly st
 /** Returns a warning if the change adds instances to a service that holds a database. */
 export async function scaledDatabaseNote(context: OpContext, before: Service | undefined, after: Service): Promise<string | undefined> {
   if (!scalesOut(before, after)) return undefined;
-  const found = after.run?.volumes ? await listKind(context, 'backup', [after.name]) : [];
-  const backups = found.flatMap((one) => (entryOf(one)?.record as Backup | undefined) ?? []);
+  const backups = after.run?.volumes ? await readRecords(context, 'backup', [after.name]) : [];
   return compute(context, () => scaleWarning(after, backups));
 }
 

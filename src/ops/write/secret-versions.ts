@@ -1,11 +1,11 @@
 // Writes the versions of secrets into services, and checks that they exist. Needs no controller.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Secret, Service, ServiceRevision } from '#model/core/generated.ts';
+import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import { explainReason } from '#model/explain/reasons.ts';
 import { isOfDeployment, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { routeSecretsOf, secretsOf } from '#plan/secrets/used.ts';
 import { secretMissing, withVersions } from '#plan/secrets/versions.ts';
 
@@ -19,8 +19,7 @@ export async function readVersions(
   supplied: readonly SecretVersionId[] = [],
 ): Promise<VersionsOf> {
   const scopes = new Set(services.flatMap((service) => [...secretsOf(service), ...routeSecretsOf(service)]).map(({ scope }) => scope));
-  const found = await Promise.all([...scopes].map((scope) => listKind(context, 'secret', [scope])));
-  const stored = found.flat().flatMap((one) => (entryOf(one)?.record as Secret | undefined) ?? []);
+  const stored = (await Promise.all([...scopes].map((scope) => readRecords(context, 'secret', [scope])))).flat();
   const all = [...supplied, ...stored.flatMap(({ versions, ...id }) => versions.map(({ version }) => ({ ...id, version })))];
   const byKey = Map.groupBy(all, secretKey);
   return (id) => (byKey.get(secretKey(id)) ?? []).map(({ version }) => version);

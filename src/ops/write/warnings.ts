@@ -12,7 +12,7 @@ import { timingsOf } from '#model/nodes/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance, ServiceStatus, Volume } from '#model/core/generated.ts';
+import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { adviceOn, nextStep } from '#model/explain/advice.ts';
 import { enableDriver } from '#model/nodes/reasons.ts';
@@ -31,7 +31,7 @@ import { leftByUpdate } from '#plan/volumes/left-behind.ts';
 import { reservedLocalName, wildcardNote } from '#plan/explain/why/local-names.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
 import { scaledDatabaseNote } from './database-guards.ts';
-import { entryOf, idsOfFound, listKind, readOne } from '#ops/store/read.ts';
+import { entryOf, idsOfFound, listKind, readOne, readRecords } from '#ops/store/read.ts';
 import { describeIncomplete, policiesWith, readSuggestions } from '#ops/network/suggestions.ts';
 
 const serviceOf = (change: Change): Service => change.record as Service;
@@ -222,7 +222,7 @@ async function remarkLocalNames(context: OpContext, services: readonly Change[])
     (serviceOf(change).routes ?? []).flatMap(({ host = '' }, at) => (host.endsWith('.local') ? [{ at, change, host }] : [])),
   );
   if (local.length === 0) return;
-  const nodes = await readNodes(context);
+  const nodes = await readRecords(context, 'node');
   for (const { at, change, host } of local) {
     const reserved = reservedLocalName(host, nodes);
     const note = reserved ? `${reserved.message}; ${adviceOn('local_name_reserved')}` : wildcardNote(host);
@@ -245,7 +245,7 @@ async function remarkStreams(context: OpContext, all: readonly Entry<Service>[],
 async function remarkModules(context: OpContext, services: readonly Change[]): Promise<void> {
   const modules = services.filter((change) => abilitiesOf(serviceOf(change).run ?? {}).isModule);
   if (modules.length === 0) return;
-  const nodes = await readNodes(context);
+  const nodes = await readRecords(context, 'node');
   for (const change of modules) {
     const problem = missingModuleDriver(serviceOf(change), nodes);
     if (problem !== undefined) change.notes.push(`$.run.driver: ${problem}; ${enableDriver}`);
@@ -264,17 +264,12 @@ async function remarkBackups(context: OpContext, services: readonly Change[]): P
   }
 }
 
-async function readNodes(context: OpContext): Promise<Node[]> {
-  return (await listKind(context, 'node')).flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []);
-}
-
 /** Throws if the change turns on the PROXY protocol, and the Caddy of an ingress node lacks it. */
 async function checkProxyProtocol(context: OpContext, { base, record }: Change): Promise<void> {
   const [before, after] = [base, record].map((meta) => (meta as ClusterMeta | undefined)?.ingress?.proxy_protocol);
   if (before || !after) return;
-  for (const found of await listKind(context, 'node')) {
-    const node = entryOf(found)?.record as Node | undefined;
-    if (node?.caddy?.features.includes('proxy_protocol') !== false) continue;
+  for (const node of await readRecords(context, 'node')) {
+    if (node.caddy?.features.includes('proxy_protocol') !== false) continue;
     throw new PhotonError('invalid_record', `$.ingress.proxy_protocol: the Caddy of node ${node.node_id} lacks the PROXY protocol`, {
       where: 'cluster',
       next: 'install Caddy 2.7 or newer there, or let the load balancer send X-Forwarded-For',
@@ -292,7 +287,7 @@ async function remarkData(context: OpContext, { base, notes, record }: Change): 
   if (places === undefined) return;
   if (!before) notes.push(`it needs its previous data: ${places}; ${toStartWithout}`);
   const left = hadImageVolumes
-    ? leftByUpdate({ before, after }, await readVolumes(context, after.name), await readInstances(context, after.name))
+    ? leftByUpdate({ before, after }, await readRecords(context, 'volume', [after.name]), await readInstances(context, after.name))
     : [];
   const dropped = had.filter((source) => !has.includes(source));
   const unused = [...new Set([...dropped, ...left.map(({ source }) => source)])];
@@ -305,12 +300,8 @@ export function unusedDataNote(sources: readonly string[], places: string): stri
   return `$.run.volumes: the data in ${sources.join(', ')} is no longer used, but kept: ${places}`;
 }
 
-async function readVolumes(context: OpContext, service: string): Promise<Volume[]> {
-  return (await listKind(context, 'volume', [service])).flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []);
-}
-
 export async function readInstances(context: OpContext, service: string): Promise<ServiceInstance[]> {
-  return (await listKind(context, 'instance', [service])).flatMap((found) => (entryOf(found)?.record as ServiceInstance | undefined) ?? []);
+  return readRecords(context, 'instance', [service]);
 }
 
 /** Adds a note if a service that holds a database gets further instances. */
@@ -344,7 +335,7 @@ export const toStartWithout = 'to start without it, an operator deletes its volu
 
 /** Locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
 export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {
-  const places = (await readVolumes(context, service)).map(({ node_id: node, slot }) => `${service}/${slot} on ${node}`);
+  const places = (await readRecords(context, 'volume', [service])).map(({ node_id: node, slot }) => `${service}/${slot} on ${node}`);
   return places.length === 0 ? undefined : places.join(', ');
 }
 

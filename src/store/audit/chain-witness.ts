@@ -2,7 +2,7 @@
 // Guarantees: copies a chain at most once an hour, and only after new records other than such copies.
 // Callers must: call `close` before they close the chain.
 import type { Timer } from '#platform/ports.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecords } from '#model/validation/parse-entry.ts';
 import type { AuditHead } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';
@@ -34,10 +34,7 @@ export function startChainWitness(chain: AuditChain, options: AuditChainOptions)
 
   async function copyEnds(): Promise<void> {
     const heads: AuditHead[] = [];
-    for (const kv of (await store.list(prefixOf(clusterId, 'audit-head'))).kvs) {
-      const parsed = parseEntry(clusterId, kv);
-      if (!parsed?.ok || parsed.kind !== 'audit-head') continue;
-      const head = parsed.entry.record;
+    for (const head of parseRecords(clusterId, 'audit-head', (await store.list(prefixOf(clusterId, 'audit-head'))).kvs)) {
       if (head.writer !== own && isSigned(clusterId, head) && (await hasNewRecords(head))) heads.push(head);
     }
     while (heads.length > 0) {

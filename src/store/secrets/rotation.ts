@@ -2,7 +2,7 @@
 // Guarantees: a value is replaced only if it has not changed meanwhile, so any number of controllers may work at once, and stop anywhere.
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
@@ -36,8 +36,7 @@ export async function encryptAgain(
   const rewrite = async (key: string): Promise<boolean> => {
     const { kv } = await store.get(key);
     if (!kv?.value.includes(from.id)) return true;
-    const parsed = parseEntry(clusterId, kv);
-    const record = parsed?.ok && parsed.kind === 'secret-value' ? parsed.entry.record : undefined;
+    const record = parseRecord(clusterId, 'secret-value', kv);
     if (record && record.key_id !== from.id) return true;
     const value =
       record && attempt(() => encodeRecord(encrypt(to, clusterId, record, decrypt(from, clusterId, record, record.ciphertext))));

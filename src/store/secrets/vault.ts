@@ -6,7 +6,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 import PQueue from 'p-queue';
 import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Secret } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
@@ -226,8 +226,7 @@ export class Vault {
     const { clusterId, store } = this.#options;
     const key = keyOf(clusterId, 'secret', scope, name);
     const { kv } = await store.get(key);
-    const parsed = kv && parseEntry(clusterId, kv);
-    return { key, expect: kv?.modRevision ?? 0, versions: parsed?.ok && parsed.kind === 'secret' ? parsed.entry.record.versions : [] };
+    return { key, expect: kv?.modRevision ?? 0, versions: parseRecord(clusterId, 'secret', kv)?.versions ?? [] };
   }
 
   #valueKey({ name, scope, version }: SecretVersionId): string {

@@ -1,5 +1,5 @@
 // Ends a wait at once if a grant is missing: only an operator can change that.
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
@@ -21,11 +21,8 @@ export function grantKeys(clusterId: string, service: string): string[] {
 export function missingGrant(clusterId: string, mirror: Mirror, name: string, run?: JobRun): Progress | undefined {
   if (run && (run.desired === 'stopped' || run.ending !== undefined || run.tasks?.some(({ state }) => state === 'running')))
     return undefined;
-  const read = <K extends (typeof kinds)[number]>(kind: K): RecordByKind[K] | undefined => {
-    const kv = mirror.get(keyOf(clusterId, kind, name));
-    const parsed = kv && parseEntry(clusterId, kv);
-    return parsed?.ok ? (parsed.entry.record as RecordByKind[K]) : undefined;
-  };
+  const read = <K extends (typeof kinds)[number]>(kind: K): RecordByKind[K] | undefined =>
+    parseRecord(clusterId, kind, mirror.get(keyOf(clusterId, kind, name)));
   const status: ServiceStatus | undefined = read('service-status');
   const blocked = status?.blocked.find(({ reason }) => reason === 'grant_missing');
   const [service, grant] = blocked ? [read('service'), read('grant')] : [];

@@ -3,11 +3,10 @@
 import PQueue from 'p-queue';
 import { desiredOf } from '#model/apps/defaults.ts';
 import { asPhotonError } from '#model/core/errors.ts';
-import type { ServiceInstance } from '#model/core/generated.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
 import { readEndpoints } from '#ops/network/endpoints.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
-import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
+import { idsOfFound, listKind, readRecords } from '#ops/store/read.ts';
 import type { Known, Unknown } from '#plan/core/finding.ts';
 import type { OsFacts } from '#plan/reboots/os.ts';
 import { choosePeers, type PairFacts } from '#plan/explain/doctor/pairs.ts';
@@ -26,9 +25,8 @@ export async function tryPairs(context: AgentsContext, nodes: readonly string[])
   const alive = new Set((await listKind(context, 'liveness')).flatMap(idsOfFound));
   const chosen = choosePeers(nodes.filter((node) => alive.has(node)));
   const names = new Map<string, string>();
-  for (const found of await listKind(context, 'instance')) {
-    const one = entryOf(found)?.record as ServiceInstance | undefined;
-    if (one?.state === 'ready' && desiredOf(one) === 'running' && one.mesh_port !== undefined)
+  for (const one of await readRecords(context, 'instance')) {
+    if (one.state === 'ready' && desiredOf(one) === 'running' && one.mesh_port !== undefined)
       names.set(one.node_id, `${one.node_id}/${one.service}/${one.instance_id}`);
   }
   const answers = await askEach(context, [...chosen.keys()], async (agents, node, signal) => {

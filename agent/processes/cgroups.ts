@@ -6,6 +6,7 @@ import { accessSync, constants, existsSync, mkdirSync, openSync, readdirSync, re
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { PhotonError } from '#model/core/errors.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import { inheritableDescriptors } from '#platform/system/procfs.ts';
 
@@ -234,11 +235,7 @@ function enable(directory: string, controller: string): void {
 
 /** Empty if the file does not exist, or disappears during the read. */
 export function textOf(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
+  return unlessThrown(() => readFileSync(path, 'utf8')) ?? '';
 }
 
 function writeIfThere(path: string, value: string): void {

@@ -4,7 +4,7 @@ import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import type { Files, Random } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Assignment, ClusterMeta, Run } from '#model/core/generated.ts';
-import { isObject } from '#model/core/json.ts';
+import { isObject, parseJsonObject } from '#model/core/json.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { DesiredState } from '#plan/apps/instances/memory.ts';
 import { parseStoreMemory, type StoreMemory } from '#plan/store/store-trust.ts';
@@ -35,13 +35,7 @@ export async function readAgent(files: Files, paths: AgentPaths): Promise<KnownA
 }
 
 function parseAgent(text: string): KnownAgent | undefined {
-  let value: { agent_uid?: unknown; cluster_id?: unknown; node_id?: unknown } | null;
-  try {
-    value = JSON.parse(text) as typeof value;
-  } catch {
-    return undefined;
-  }
-  const { agent_uid: uid, cluster_id: clusterId, node_id: nodeId } = value ?? {};
+  const { agent_uid: uid, cluster_id: clusterId, node_id: nodeId } = parseJsonObject(text) ?? {};
   if (typeof uid !== 'string' || uid === '' || typeof clusterId !== 'string' || typeof nodeId !== 'string') return undefined;
   return { uid, owner: { clusterId, nodeId } };
 }

@@ -6,6 +6,7 @@ import type { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
 import { senderOf } from '#model/core/address.ts';
 import { asPhotonError, type ErrorCode, type PhotonError } from '#model/core/errors.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import { nodeDeleted } from '#plan/certificates/revocation.ts';
@@ -59,11 +60,7 @@ export class MachineCallers {
 
   /** Id of the node that a connection belongs to, if that is certain now. Its requests are checked again. */
   nodeOf(socket: TLSSocket): string | undefined {
-    try {
-      return this.callerOf(socket, true).nodeId;
-    } catch {
-      return undefined;
-    }
+    return unlessThrown(() => this.callerOf(socket, true).nodeId);
   }
 
   /** Logs a connection that ended before a request. */

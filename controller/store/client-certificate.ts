@@ -1,6 +1,7 @@
 // The controller's client certificate for the store, which it signs itself and keeps in memory only.
 // Guarantees: uses the signing CA of the cluster as soon as that is known, and before that each local CA in order, because the store may
 // not trust all of them. Renews the certificate at half of its lifetime.
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type Authority, issueStoreCertificate } from '#pki/ca/issue.ts';
@@ -47,11 +48,7 @@ export function storeIdentity(options: StoreIdentityOptions): () => StoreIdentit
 
 /** Undefined for an expired CA: a store that requires certificates would refuse it, and other stores need none. */
 function shown(issue: () => StoreIdentity): StoreIdentity | undefined {
-  try {
-    return issue();
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(issue);
 }
 
 function signingId(authorities: CaDirectory): string | undefined {

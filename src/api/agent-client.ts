@@ -4,6 +4,7 @@
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { connect, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
+import { parseJsonObject } from '#model/core/json.ts';
 import { endSilent } from '#platform/net/end-silent.ts';
 import { type OpenResponse, openResponse, readBody } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -180,12 +181,8 @@ export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]
 
 /** Empty lines and other texts are left out. */
 export function fieldsOf(line: string): Fields[] {
-  try {
-    const value: unknown = JSON.parse(line);
-    return typeof value === 'object' && value !== null ? [value as Fields] : [];
-  } catch {
-    return [];
-  }
+  const fields = parseJsonObject(line);
+  return fields ? [fields] : [];
 }
 
 /** Undefined if it is none. */

@@ -16,6 +16,7 @@
 // A controller answers the same requests with /v1/nodes/{node_id} instead of /v1, and passes them on, websockets too.
 // An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the request, 404 if the
 // node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not answer.
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { mostPeers } from '#plan/explain/doctor/pairs.ts';
 import { type DataQuery, isDataQuery } from '#plan/volumes/foreign.ts';
 
@@ -135,11 +136,7 @@ export function volumePath(name: string): string {
 /** `name`: absent if the request is for all volumes. Undefined if it is for something else. */
 export function parseVolumesPath(url: string): { name?: string } | undefined {
   const [found, name] = /^\/v1\/volumes(?:\/([a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}|%2F[^/?]{1,3072}))?$/.exec(url) ?? [];
-  try {
-    return found === undefined ? undefined : { ...(name !== undefined && { name: decodeURIComponent(name) }) };
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => (found === undefined ? undefined : { ...(name !== undefined && { name: decodeURIComponent(name) }) }));
 }
 
 /** A tar file with the files of a new volume, all below `archiveRoot`. */

@@ -2,6 +2,7 @@
 // Guarantees: trusts only servers whose certificate comes from the given roots and names the host; time and size of a response are limited;
 // a missing response is `api_unreachable` with advice; errors never contain what was sent.
 import { urlToHttpOptions } from 'node:url';
+import { parseJsonObject } from '#model/core/json.ts';
 import { exchange, type HttpRequest } from '#platform/net/http-request.ts';
 import { PhotonError } from '#model/core/errors.ts';
 
@@ -57,12 +58,7 @@ export function unreachable(api: string, error: unknown): PhotonError {
 
 /** Without a JSON object, only the status counts. */
 export function fieldsOf(text: string): Record<string, unknown> {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
-  } catch {
-    return {};
-  }
+  return parseJsonObject(text) ?? {};
 }
 
 /** The error for an unsuccessful response; `api_unreachable` if a retry may succeed. `next`: the advice if the response has none. */

@@ -1,6 +1,7 @@
 // A terminal beside an instance: GET /v1/debug/{service}/{instance_id} of an agent's API, which opens a websocket. Both sides import this.
 // The client sends a DebugRequest as text, then input as binary messages, and as text the new size of its terminal, or {end: true} after its
 // last input. The agent sends output as binary messages, each with the number of its stream in front, and finally a DebugEnd as text.
+import { parseJsonObject } from '#model/core/json.ts';
 import { plainText } from './agent-protocol.ts';
 
 /** In characters. */
@@ -69,7 +70,7 @@ export function parseDebugPath(url: string): { service: string; instanceId: stri
 
 /** Undefined if it is none. */
 export function parseDebugRequest(text: string): DebugRequest | undefined {
-  const fields = fieldsOf(text);
+  const fields = parseJsonObject(text);
   if (!fields) return undefined;
   const { command, image, terminal } = fields;
   const size = sizeOf(terminal);
@@ -111,24 +112,15 @@ function copyOf(value: unknown): CopyRequest | undefined {
 
 /** A later text of the client; undefined if it is none. */
 export function parseDebugChange(text: string): TerminalSize | 'end' | undefined {
-  const fields = fieldsOf(text);
+  const fields = parseJsonObject(text);
   return fields?.['end'] === true ? 'end' : sizeOf(fields);
 }
 
 /** Undefined without a valid exit code or a message. A message is shortened, and cannot control the terminal. */
 export function parseDebugEnd(text: string): DebugEnd | undefined {
-  const { exit_code: code, message: why } = fieldsOf(text) ?? {};
+  const { exit_code: code, message: why } = parseJsonObject(text) ?? {};
   if (Number.isInteger(code) && Number(code) >= 0 && Number(code) <= 255) return { exit_code: Number(code) };
   return typeof why === 'string' ? { message: plainText(why.slice(0, 2000)) } : undefined;
-}
-
-function fieldsOf(text: string): Record<string, unknown> | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 function isCommand(value: unknown): value is string[] {

@@ -5,6 +5,7 @@ import { hostname, userInfo } from 'node:os';
 import { createInterface } from 'node:readline';
 import { isatty } from 'node:tty';
 import { buffer } from 'node:stream/consumers';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { runMain } from '#platform/program/main.ts';
 import { become, findBeside } from '#platform/system/exec.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -56,11 +57,7 @@ const streams = {
 
 /** Falls back to the uid if the user has no name. */
 function operator(): string {
-  try {
-    return `${userInfo().username}@${hostname()}`;
-  } catch {
-    return `${process.getuid?.()}@${hostname()}`;
-  }
+  return unlessThrown(() => `${userInfo().username}@${hostname()}`) ?? `${process.getuid?.()}@${hostname()}`;
 }
 
 async function becomeOurs(name: string, args: readonly string[]): Promise<void> {

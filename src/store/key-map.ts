@@ -1,6 +1,7 @@
 // A map of keys with ordered reads below a prefix.
 // Guarantees: get, set and delete take constant time; the first ordered read after a change of keys costs one merge. A running read returns
 // the keys from its start, each once.
+import { compareTexts } from '#model/core/compare.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { covers } from '#model/core/keys.ts';
 
@@ -43,7 +44,7 @@ export class KeyMap {
 
   #order(): readonly string[] {
     if (this.#added.size === 0 && this.#removed === 0) return this.#sorted;
-    const added = [...this.#added].sort(byUnits);
+    const added = [...this.#added].sort(compareTexts);
     const merged: string[] = [];
     let next = 0;
     for (const key of this.#sorted) {
@@ -58,10 +59,6 @@ export class KeyMap {
     this.#removed = 0;
     return merged;
   }
-}
-
-function byUnits(left: string, right: string): number {
-  return left < right ? -1 : left > right ? 1 : 0;
 }
 
 function firstAtLeast(sorted: readonly string[], key: string): number {

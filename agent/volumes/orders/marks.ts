@@ -1,5 +1,6 @@
 // The marks on this node's copies of volumes: one file for each.
 // Guarantees: a mark is on the disk before `set` resolves. A damaged file counts as the mark `outdated`.
+import { parseJsonObject } from '#model/core/json.ts';
 import { type MarkState, markStates } from '#model/volumes/orders.ts';
 import { markName } from '#plan/volumes/marks.ts';
 import type { MarkViews } from '#plan/core/node/snapshot.ts';
@@ -72,10 +73,6 @@ export class Marks {
 }
 
 function parseMark(text = ''): Mark | undefined {
-  try {
-    const mark = JSON.parse(text) as Mark;
-    return typeof mark.source === 'string' && markStates.includes(mark.state) ? mark : undefined;
-  } catch {
-    return undefined;
-  }
+  const mark = parseJsonObject(text) as Mark | undefined;
+  return typeof mark?.source === 'string' && markStates.includes(mark.state) ? mark : undefined;
 }

@@ -5,6 +5,8 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { parseJson } from '#model/core/json.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { fileError } from '#platform/system/files.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -168,12 +170,8 @@ export async function* readFileExport(path: string): AsyncGenerator<Item> {
 }
 
 function parsed(text: string, where: string): object {
-  try {
-    const line: unknown = JSON.parse(text);
-    if (typeof line === 'object' && line !== null) return line;
-  } catch {
-    // Reported below.
-  }
+  const line = parseJson(text);
+  if (typeof line === 'object' && line !== null) return line;
   throw cutOff(where);
 }
 
@@ -225,12 +223,8 @@ function partOf(name: string, where: string): string {
 /** Indented JSON for people; undefined if the original text could not be restored from it. */
 function readable(value: Buffer): string | undefined {
   const text = value.toString();
-  try {
-    const record: unknown = JSON.parse(text);
-    return JSON.stringify(record) === text ? `${JSON.stringify(record, undefined, 2)}\n` : undefined;
-  } catch {
-    return undefined;
-  }
+  const record = parseJson(text);
+  return unlessThrown(() => (JSON.stringify(record) === text ? `${JSON.stringify(record, undefined, 2)}\n` : undefined));
 }
 
 export async function writeDirectoryExport(path: string, facts: ExportFacts, items: AsyncIterable<Item>): Promise<Sum> {

@@ -1,8 +1,20 @@
-// Tests and compares JSON values.
+// Parses, tests and compares JSON values.
+import { unlessThrown } from './unless-thrown.ts';
 
 /** Checks whether a value is an object with fields: neither null nor a list. */
 export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Returns the value of a JSON text, or undefined if there is no text or it is not JSON. */
+export function parseJson(text: string | undefined): unknown {
+  return text === undefined ? undefined : unlessThrown<unknown>(() => JSON.parse(text));
+}
+
+/** Returns the fields of a JSON object, or undefined for any other text. */
+export function parseJsonObject(text: string | undefined): Record<string, unknown> | undefined {
+  const value = parseJson(text);
+  return isObject(value) ? value : undefined;
 }
 
 /** Checks whether two values are equal as JSON. An undefined field counts as absent, and the order of keys does not matter. */

@@ -1,6 +1,6 @@
 // The one format version of records, protocols, exports and the embedded store's file. See docs/adr/0012-one-format-version.md.
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
-import { isObject } from '#model/core/json.ts';
+import { parseJsonObject } from '#model/core/json.ts';
 
 /** The newest format that this version understands. */
 export const formatVersion = 3;
@@ -16,13 +16,7 @@ export const oldestFormat = oldestFormatOf(formatVersion);
 
 /** Returns the format that the text of a meta record names; undefined if none. Reads only that field: a newer record may be invalid here. */
 export function formatIn(metaText: string): number | undefined {
-  let meta: unknown;
-  try {
-    meta = JSON.parse(metaText);
-  } catch {
-    return undefined;
-  }
-  const format = isObject(meta) ? meta['format'] : undefined;
+  const format = parseJsonObject(metaText)?.['format'];
   return Number.isSafeInteger(format) && Number(format) >= 1 ? Number(format) : undefined;
 }
 

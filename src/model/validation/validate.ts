@@ -9,6 +9,7 @@ import { largestPart, type Problem, type UnknownField } from '#model/core/proble
 import { checkRules } from './rules.ts';
 import { checkSchema, schemaOf } from './schema.ts';
 import { checkStartable } from '#model/apps/startable.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 
 /** The largest record that is written. The store accepts requests of 1.5 MiB, and the transaction needs some of it. */
 export const maxRecordBytes = Math.floor(1.4 * 1024 * 1024);
@@ -66,11 +67,7 @@ const tooDeep: Problem = {
 };
 
 function sizeOf(value: unknown): number | undefined {
-  try {
-    return Buffer.byteLength(JSON.stringify(value) ?? '');
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => Buffer.byteLength(JSON.stringify(value) ?? ''));
 }
 
 /** Encodes a record for the store. Keys are sorted, so that equal records have equal text. */

@@ -4,7 +4,7 @@ import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
-import { isObject, sameJson } from '#model/core/json.ts';
+import { isObject, parseJson, sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -71,11 +71,8 @@ export async function readForEdit(context: OpContext, target: EditTarget): Promi
   }
   // An invalid record has only the start of a long text.
   const { value = '' } = (await context.store.get(key)).kv ?? {};
-  try {
-    return { ...common, document: JSON.parse(value) as unknown };
-  } catch {
-    return { ...common, text: value };
-  }
+  const document = parseJson(value);
+  return document === undefined ? { ...common, text: value } : { ...common, document };
 }
 
 /**

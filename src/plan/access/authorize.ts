@@ -2,7 +2,7 @@
 // Guarantees: what no rule allows is refused. A role for a stack allows no more than the same role for the cluster, and no access to a machine.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import { isObject } from '#model/core/json.ts';
+import { parseJsonObject } from '#model/core/json.ts';
 import { leaderKey, parseKey, reportsPrefix, clusterPrefix, deployerPrefix, secretsPrefix } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
@@ -133,17 +133,8 @@ function mayRead(person: Person, { key, value }: { key: string; value?: string |
   if (person.roles.length === 0) return false;
   if (!parsed) return key === leaderKey(clusterId);
   let fields: Record<string, unknown> | undefined;
-  const shown = { ids: parsed.ids, reader: person.name, fields: () => (fields ??= fieldsIn(value)) };
+  const shown = { ids: parsed.ids, reader: person.name, fields: () => (fields ??= parseJsonObject(value)) };
   return rule?.isSeen?.(stackScopeOf(person, 'viewer', facts), shown) ?? false;
-}
-
-function fieldsIn(value: string | undefined): Record<string, unknown> | undefined {
-  try {
-    const fields: unknown = value && JSON.parse(value);
-    return isObject(fields) ? fields : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 function recordIn(clusterId: string, key: string, value: string | undefined): AnyRecord | undefined {

@@ -3,7 +3,7 @@
 // (ufw.ts). For other firewalls the operator gets the list of ports.
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/install/installation.ts';
-import { isObject } from '#model/core/json.ts';
+import { parseJsonObject } from '#model/core/json.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { apiMismatchOf } from '#plan/apps/instances/engine-api.ts';
@@ -157,12 +157,7 @@ function planPodman({ hasNetavark, isListening, version }: NonNullable<MachineFa
 }
 
 function parseSettings(text: string): Record<string, unknown> | undefined {
-  try {
-    const parsed: unknown = JSON.parse(text.trim() || '{}');
-    return isObject(parsed) ? parsed : undefined;
-  } catch {
-    return undefined;
-  }
+  return parseJsonObject(text.trim() || '{}');
 }
 
 /** Turns on live-restore in Docker's settings by inserting a line, so that the owner's text stays as it is. */

@@ -2,7 +2,8 @@
 // Guarantees: programs trust the restored cluster automatically, but only when it is complete; older records stay older than newer ones.
 import { clusterIn, parseKey } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
-import { isObject } from '#model/core/json.ts';
+import { parseJsonObject } from '#model/core/json.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 
 /** Kinds whose order of creation matters: the older service keeps a contested route, and a run that is older than its job ends. */
 const aged: Partial<Record<Kind, number>> = { service: 1, 'job-run': 2 };
@@ -40,14 +41,9 @@ export function compareLateRecords(a: LateRecord, b: LateRecord): number {
  * restored twice, programs have already seen that epoch. So the epoch is derived from the time.
  */
 export function withRaisedEpoch(text: string, nowMs: number): string {
-  let record: unknown;
-  try {
-    record = JSON.parse(text);
-  } catch {
-    return text;
-  }
-  if (!isObject(record)) return text;
-  return JSON.stringify({ ...record, epoch: raisedEpoch((record as { epoch?: unknown }).epoch, nowMs) });
+  const record = parseJsonObject(text);
+  if (!record) return text;
+  return JSON.stringify({ ...record, epoch: raisedEpoch(record['epoch'], nowMs) });
 }
 
 /** Returns the next epoch: the previous one plus 1, or the time in seconds if that is higher. */
@@ -67,12 +63,6 @@ export function wasJustMoved(epoch: number, nowMs: number): boolean {
  * would look as if it had been set back.
  */
 export function isChainAhead(existing: string | undefined, coming: string): boolean {
-  const seqOf = (text: string): number => {
-    try {
-      return Number((JSON.parse(text) as { seq?: unknown } | null)?.seq ?? 0);
-    } catch {
-      return 0;
-    }
-  };
+  const seqOf = (text: string): number => unlessThrown(() => Number(parseJsonObject(text)?.['seq'] ?? 0)) ?? 0;
   return existing !== undefined && seqOf(existing) >= seqOf(coming);
 }

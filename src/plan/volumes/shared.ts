@@ -3,6 +3,7 @@
 // Slot 1 of a service shares with slot 1 of the other. Slots for which another service has no replica that writes share with slot 0.
 // A service that is scaled to 0 or deleted still counts, with the slots that have data.
 import { replicasOf } from '#model/apps/defaults.ts';
+import { compareTexts } from '#model/core/compare.ts';
 import { dataVolumes, shareableVolumes } from '#model/volumes/mounts.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Assignment, Run, Service } from '#model/core/generated.ts';
@@ -243,7 +244,9 @@ class SharedVolume {
 
   /** Returns the places of the data that a slot shares, the oldest first. */
   dataFor(subject: Pick<Place, 'service' | 'slot'>): Place[] {
-    return this.#sharing(this.data, subject).sort((a, b) => compare(a.since ?? '~', b.since ?? '~') || compare(nameOf(a), nameOf(b)));
+    return this.#sharing(this.data, subject).sort(
+      (a, b) => compareTexts(a.since ?? '~', b.since ?? '~') || compareTexts(nameOf(a), nameOf(b)),
+    );
   }
 
   /** Returns the places of the data on a node where an instance already uses the volume. */
@@ -306,8 +309,4 @@ function homeAt(place: Place | undefined): { node: string; volume: string } | un
 
 function nameOf({ service, slot }: Pick<Place, 'service' | 'slot'>): string {
   return `${service}/${slot}`;
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : Number(a > b);
 }

@@ -2,6 +2,7 @@
 import { closeSync, opendirSync, openSync, readdirSync, readFileSync, readlinkSync, readSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { endianness } from 'node:os';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 
 const ticksPerSecond = 100;
 
@@ -35,12 +36,8 @@ export interface KernelProcess {
 
 /** /proc/PID/stat; `fields` begins with the third one of proc(5). */
 function statOf(pid: number): { title: string; fields: string[] } | undefined {
-  let stat: string;
-  try {
-    stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-  } catch {
-    return undefined;
-  }
+  const stat = unlessThrown(() => readFileSync(`/proc/${pid}/stat`, 'utf8'));
+  if (stat === undefined) return undefined;
   // The name in parentheses may contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return { title: stat.slice(stat.indexOf('(') + 1, stat.lastIndexOf(')')), fields };
@@ -212,11 +209,7 @@ export function listeningPorts(): number[] {
  * Listeners in the network namespace of a process. Empty if that lacks the address: then the pid belongs to another machine or was reused.
  */
 export function listenersBeside(pid: number, address: string): KernelListener[] {
-  try {
-    return readFileSync(`/proc/${pid}/net/fib_trie`, 'utf8').includes(`-- ${address}\n`) ? listeners(pid) : [];
-  } catch {
-    return [];
-  }
+  return unlessThrown(() => (readFileSync(`/proc/${pid}/net/fib_trie`, 'utf8').includes(`-- ${address}\n`) ? listeners(pid) : [])) ?? [];
 }
 
 /** The user of the process at the other end of a local IPv4 connection, or undefined. */

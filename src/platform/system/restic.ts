@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { stat } from 'node:fs/promises';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
+import { parseJson } from '#model/core/json.ts';
 import { resticLocation } from '#plan/backups/repository.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
 import { type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';
@@ -345,9 +346,5 @@ function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgres
 }
 
 function messageIn(line: string): Message | undefined {
-  try {
-    return line.startsWith('{') ? (JSON.parse(line) as Message) : undefined;
-  } catch {
-    return undefined;
-  }
+  return line.startsWith('{') ? (parseJson(line) as Message | undefined) : undefined;
 }

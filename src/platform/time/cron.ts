@@ -3,6 +3,7 @@
 // invalid schedule is returned as a problem, never thrown. Daylight saving: a schedule without a wildcard in minute and hour names times of
 // day. A skipped time runs in the first minute after the gap, a repeated one runs once. Other schedules follow the clock: skipped times do
 // not run, repeated hours run twice.
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Schedule, Schedules } from '#plan/core/cluster/snapshot.ts';
 import { Cron } from 'croner';
 
@@ -44,11 +45,7 @@ export const cronSchedules: Schedules = {
 };
 
 function isZone(name: string): boolean {
-  try {
-    return new Intl.DateTimeFormat('en', { timeZone: name }).format(0) !== '';
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => new Intl.DateTimeFormat('en', { timeZone: name }).format(0) !== '') ?? false;
 }
 
 function readSchedule({ cron, time_zone: zone }: Schedule): Cron | ScheduleProblem {

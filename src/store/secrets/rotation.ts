@@ -1,5 +1,6 @@
 // The part of a rotation of the master key that is in the store.
 // Guarantees: a value is replaced only if it has not changed meanwhile, so any number of controllers may work at once, and stop anywhere.
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
@@ -54,11 +55,7 @@ export async function encryptAgain(
 }
 
 function attempt(convert: () => string): string | undefined {
-  try {
-    return convert();
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(convert);
 }
 
 /** Deletes the cluster's own keys, so that controllers create new ones. Keeps those that one of the master keys `kept` decrypts. */

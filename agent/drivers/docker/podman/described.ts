@@ -1,5 +1,6 @@
 // Converts Podman's description of a container to Docker's. Pure.
 import type Docker from 'dockerode';
+import { parseJsonObject } from '#model/core/json.ts';
 import { type Requested, requestedLabel } from './spec.ts';
 
 type Container = Docker.ContainerInspectInfo;
@@ -15,12 +16,8 @@ const lostExitCode = 255;
 
 /** Undefined for the container of another program. */
 export function requestedOf({ Config: config }: Container): Requested | undefined {
-  try {
-    const requested = JSON.parse(config.Labels[requestedLabel] ?? '') as Partial<Requested>;
-    return requested.HostConfig && (requested as Requested);
-  } catch {
-    return undefined;
-  }
+  const requested = parseJsonObject(config.Labels?.[requestedLabel]) as Partial<Requested> | undefined;
+  return requested?.HostConfig && (requested as Requested);
 }
 
 export function asDockerDescribes(found: Container, nowMs: number): Container {

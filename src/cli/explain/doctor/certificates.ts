@@ -4,6 +4,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { AgentPaths } from '#model/nodes/node-files.ts';
 import { parseSavedConfig } from '#plan/core/node/sidecar-config.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
@@ -22,11 +23,7 @@ interface Files {
 /** The roots in a file; none if it is missing, empty or invalid. */
 export async function rootsIn(file: string): Promise<X509Certificate[]> {
   const text = (await read(file)) ?? '';
-  try {
-    return trustAnchors(text);
-  } catch {
-    return [];
-  }
+  return unlessThrown(() => trustAnchors(text)) ?? [];
 }
 
 /** The node's newest complete certificate. */

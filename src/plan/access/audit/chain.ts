@@ -5,6 +5,7 @@ import { createHash, createPublicKey, verify } from 'node:crypto';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 
 /** Digest that the first record of a chain has as its previous one. */
@@ -162,9 +163,5 @@ export function verifyChain(clusterId: string, { writer, head, records, witnesse
 }
 
 function read(text: string): Partial<AuditRecord> | undefined {
-  try {
-    return Object(JSON.parse(text)) as Partial<AuditRecord>;
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => Object(JSON.parse(text)) as Partial<AuditRecord>);
 }

@@ -1,4 +1,5 @@
 // All volumes of a cluster, by name and node: from the records, and from what the agents report about their own nodes.
+import { compareTexts } from '#model/core/compare.ts';
 import { mountedVolumes, runOfSlot, slotSuffix } from '#model/volumes/mounts.ts';
 import type { Run } from '#model/core/generated.ts';
 import { isImageVolume, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
@@ -75,7 +76,7 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     const backups = row.data_of.flatMap((id) => backupsBySlot.get(id) ?? []);
     Object.assign(row, agesOf(backups.filter(({ sources }) => sources.includes(row.volume))));
   }
-  return [...rows.values()].sort((a, b) => compare(a.volume, b.volume) || compare(a.node_id, b.node_id));
+  return [...rows.values()].sort((a, b) => compareTexts(a.volume, b.volume) || compareTexts(a.node_id, b.node_id));
 }
 
 /** Returns whether a move or a restore has replaced this copy. */
@@ -95,8 +96,4 @@ function runBefore({ revisions, statuses }: Tables, service: string): Run | unde
 
 function recordsIn<R>(table: ReadonlyMap<string, ReadonlyMap<string, { record: R }>>): R[] {
   return [...table.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : Number(a > b);
 }

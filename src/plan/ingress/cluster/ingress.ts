@@ -4,6 +4,7 @@
 // A route and its local port are published in one transaction, and the port stays until no published table uses it. A
 // broken service keeps its published routes: an unreadable table is not replaced while it may have routes of an unreadable service.
 import { type CalledPort, calledName, parseCalledName } from '#model/core/address.ts';
+import { compareTexts } from '#model/core/compare.ts';
 import { appAddrOf } from '#model/nodes/defaults.ts';
 import { extraPortsOf } from '#model/network/ports.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -191,7 +192,7 @@ function publishedOfBroken(context: PlanContext): Claim[] {
       const name = `${host} ${path}`;
       const other = found.get(name);
       // The table of an unreachable node may be old: the service that was created later had the route last.
-      if (other && (other.createdRevision - created_revision || compare(other.service, service)) >= 0) continue;
+      if (other && (other.createdRevision - created_revision || compareTexts(other.service, service)) >= 0) continue;
       found.set(name, {
         host,
         path,
@@ -219,11 +220,7 @@ function brokenWithoutRoutes(context: PlanContext): readonly string[] {
 /** Orders routes: exact hosts before wildcards, longer paths first; then by name. */
 function bySpecificity(a: Claim, b: Claim): number {
   const wild = Number(a.host.startsWith('*')) - Number(b.host.startsWith('*'));
-  return wild || b.path.length - a.path.length || compare(a.host, b.host) || compare(a.path, b.path);
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
+  return wild || b.path.length - a.path.length || compareTexts(a.host, b.host) || compareTexts(a.path, b.path);
 }
 
 /** How long the local port and the target of a removed route stay while the agent has not applied the new table. */
@@ -383,7 +380,7 @@ function withdraw(context: PlanContext, serving: ReadonlySet<string>): void {
   for (const [nodeId, table] of tables.ingress) add(nodeId, remove(table));
   for (const entry of tables.assignments.get(reservedService)?.values() ?? []) add(entry.record.node_id, remove(entry));
   for (const nodeId of [...idle.keys()].sort()) {
-    const writes: ClusterAction['writes'] = (idle.get(nodeId) ?? []).sort((a, b) => compare(a.key, b.key));
+    const writes: ClusterAction['writes'] = (idle.get(nodeId) ?? []).sort((a, b) => compareTexts(a.key, b.key));
     planAction(context, 'ingress_delete', context.key('ingress', nodeId), `node ${nodeId} does not serve routes any more`, writes);
   }
 }

@@ -1,6 +1,6 @@
 // Decides what an ingress node reports about the certificates of its hosts, and when it checks them again. Pure.
 import type { TlsReport } from '#model/core/generated.ts';
-import { isObject } from '#model/core/json.ts';
+import { isObject, parseJsonObject } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 
 export type HostReport = TlsReport['hosts'][number];
@@ -30,12 +30,7 @@ export function orderResults(log: string): Map<string, string | undefined> {
 }
 
 function fieldsOf(line: string): Record<string, unknown> {
-  try {
-    const parsed: unknown = JSON.parse(line);
-    return isObject(parsed) ? parsed : {};
-  } catch {
-    return {};
-  }
+  return parseJsonObject(line) ?? {};
 }
 
 /** Returns the pause until the next handshake, so that a renewal shows within a twentieth of the remaining time. */

@@ -198,7 +198,7 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
       const command = given.at(-1) as Command;
       const context = await open(command.optsWithGlobals(), host, await storeOf?.(...given));
       try {
-        ran(await run(context, ...given));
+        ran((await run(context, ...given)) ?? exitCodes.done);
       } catch (thrown) {
         throw await explainRefusal(thrown, context.connection, context.clusterId);
       } finally {
@@ -213,7 +213,7 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
       await checkDirect(command.optsWithGlobals(), host);
       const context = await openStore(command.optsWithGlobals(), host);
       try {
-        ran(await run(context, ...given));
+        ran((await run(context, ...given)) ?? exitCodes.done);
       } catch (thrown) {
         throw explainDenied(await explainRefusal(thrown, context.connection));
       } finally {
@@ -233,7 +233,7 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
       const context = await openChosenApi(flagsOf(given), host);
       if (!context) return onStore(run, storeOf)(...given);
       try {
-        ran(await run(context, ...given));
+        ran((await run(context, ...given)) ?? exitCodes.done);
       } finally {
         await context.close();
       }

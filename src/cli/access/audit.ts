@@ -27,13 +27,12 @@ export function addAuditCommands(program: Command, action: Action): void {
     .action(action((context) => verify(context)));
 }
 
-async function list(context: Context, filter: AuditFilter): Promise<number> {
+async function list(context: Context, filter: AuditFilter): Promise<void> {
   await printResult(context, await context.ops.listAudit(filter), async (documents) => {
     const hidden = documents.length === 0 ? (await context.ops.listRecords({ kind: 'audit-record' })).length : 0;
     if (hidden > 0) context.terminal.err(`none of ${count(hidden, 'record')} matches the filters\n`);
     else await printDocuments(context, 'audit-record', documents);
   });
-  return exitCodes.done;
 }
 
 async function verify(context: Context): Promise<number> {

@@ -18,7 +18,6 @@ export function addAuthCommands(program: Command, action: Action): void {
           const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack].map((text) => ({ text })));
           terminal.out(renderTable(['NAME', 'ROLE', 'STACK'], rows, terminal.colour));
         });
-        return exitCodes.done;
       }),
     );
   group

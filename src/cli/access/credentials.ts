@@ -39,7 +39,6 @@ export function addCredentialCommands(program: Command, action: Action, env: Env
       .action(
         action(async (context, id) => {
           printResult(context, await context.ops[end]({ id }), () => context.terminal.out(`${name} ${id} ${done}\n`));
-          return exitCodes.done;
         }),
       );
   }
@@ -60,7 +59,6 @@ function addCreateCommand(group: Command, action: Action): void {
           terminal.err(`token ${id} is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
           terminal.out(`${token}\n`);
         });
-        return exitCodes.done;
       }),
     );
 }
@@ -76,14 +74,13 @@ function printList(context: Context, all: CredentialSummary[]): number {
   return exitCodes.done;
 }
 
-async function dashboard(context: Context, env: Environment): Promise<number> {
+async function dashboard(context: Context, env: Environment): Promise<void> {
   const { terminal } = context;
   await printResult(context, await context.ops.createLoginLink(), async ({ expires_at: end, url }) => {
     terminal.err(`This link logs in once, until ${end}:\n`);
     terminal.out(`${visible(url)}\n`);
     if (terminal.interactive && (env['DISPLAY'] || env['WAYLAND_DISPLAY'])) await openInBrowser(url, env);
   });
-  return exitCodes.done;
 }
 
 /** Other users can read the arguments of a process, so the browser gets a private file that leads to the link. */

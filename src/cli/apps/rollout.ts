@@ -98,7 +98,7 @@ export function describeUndone({ changed, differences, grant, id, resumed, secre
   ].join('\n');
 }
 
-async function history(context: Context, service: string): Promise<number> {
+async function history(context: Context, service: string): Promise<void> {
   const { clock, output, terminal } = context;
   printResult(context, await context.ops.rolloutHistory({ service }), (revisions) => {
     const wide = output === 'wide';
@@ -114,7 +114,6 @@ async function history(context: Context, service: string): Promise<number> {
     ]);
     terminal.out(renderTable(header, rows, terminal.colour));
   });
-  return exitCodes.done;
 }
 
 async function status(context: Context, service: string, waitMs?: number): Promise<number> {

@@ -2,7 +2,6 @@
 import type { Command } from '@commander-js/extra-typings';
 import { changingFilesNote, contentWords } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
-import { exitCodes } from '#model/core/errors.ts';
 import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Action } from '#cli/core/command.ts';
@@ -49,7 +48,6 @@ export function addBackupCommands(program: Command, action: Action, stdin: () =>
         printResult(context, await context.ops.readBackupAccess({ slots, target }), ({ password, repository }) =>
           context.terminal.out(`RESTIC_REPOSITORY=${repository}\nRESTIC_PASSWORD=${password}\n`),
         );
-        return exitCodes.done;
       }),
     );
 }
@@ -60,15 +58,14 @@ async function run(context: Context, input: BackupRun): Promise<number> {
   return showWait(context, context.ops.waitBackup(requested), forEverMs);
 }
 
-async function include(context: Context, name: string, isIncluded: boolean): Promise<number> {
+async function include(context: Context, name: string, isIncluded: boolean): Promise<void> {
   printResult(context, await context.ops.includeInBackups({ name, isIncluded }), ({ sources }) => {
     for (const source of sources)
       context.terminal.out(`${visible(source)} is ${isIncluded ? 'included in' : 'excluded from'} future backups\n`);
   });
-  return exitCodes.done;
 }
 
-async function list(context: Context, slots: string | undefined): Promise<number> {
+async function list(context: Context, slots: string | undefined): Promise<void> {
   const { colour, err, out } = context.terminal;
   printResult(context, await context.ops.listBackups({ slots }), (found) => {
     const [head = [], ...rows] = (slots === undefined ? slotTable : snapshotTable)(found, context.clock.now());
@@ -82,7 +79,6 @@ async function list(context: Context, slots: string | undefined): Promise<number
     err(changingFilesNote(found));
     for (const problem of found.flatMap((one) => one.problems)) err(`${paint(visible(problem), 'warn', colour)}\n`);
   });
-  return exitCodes.done;
 }
 
 function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {

@@ -70,7 +70,7 @@ function done(context: Context, result: { name: string }, text: string): number 
   return exitCodes.done;
 }
 
-async function list(context: Context): Promise<number> {
+async function list(context: Context): Promise<void> {
   const { colour, out } = context.terminal;
   printResult(context, await context.ops.listBackupTargets(), (targets) => {
     const rows = targets.map(({ backups, is_default: isDefault, location, min_retention_days: days, name, services, type }) =>
@@ -78,5 +78,4 @@ async function list(context: Context): Promise<number> {
     );
     out(renderTable(['NAME', 'TYPE', 'LOCATION', 'DEFAULT', 'MIN RETENTION', 'BACKUPS', 'SERVICES'], rows, colour));
   });
-  return exitCodes.done;
 }

@@ -10,10 +10,10 @@ const defaultWait = '5m';
 
 /**
  * Turns a function into an action for commander: opens the store, calls the function with the typed arguments and options of its command,
- * and closes the store. The function returns the exit code. `storeOf`: the store to use if the operator names none.
+ * and closes the store. The function returns the exit code, or nothing for 0. `storeOf`: the store to use if the operator names none.
  */
 export type ActionWith<C> = <A extends unknown[]>(
-  run: (context: C, ...given: A) => Promise<number>,
+  run: (context: C, ...given: A) => Promise<number | void>,
   storeOf?: (...given: A) => Promise<ClusterSection | undefined>,
 ) => (...given: A) => Promise<void>;
 
@@ -24,7 +24,7 @@ export type Action = ActionWith<Context> & { direct: DirectAction };
 
 /** As `Action`, for a command that works on the whole store instead of one cluster. */
 export type StoreAction = <A extends unknown[]>(
-  run: (context: StoreContext, ...given: A) => Promise<number>,
+  run: (context: StoreContext, ...given: A) => Promise<number | void>,
 ) => (...given: A) => Promise<void>;
 
 /** An argument with the id of one record, such as `web` or `service/web`. */
@@ -34,7 +34,7 @@ export function idArgument<Usage extends string>(kind: Kind, usage: Usage) {
 
 /** As `action`, for a command whose first argument is a service: completes a short name. */
 export function onService(action: Action) {
-  return <A extends unknown[]>(run: (context: Context, service: string, ...given: A) => Promise<number>) =>
+  return <A extends unknown[]>(run: (context: Context, service: string, ...given: A) => Promise<number | void>) =>
     action(async (context, name: string, ...given: A) => run(context, await context.ops.completeName({ name }), ...given));
 }
 

@@ -48,7 +48,6 @@ export function addDatabaseCommands(program: Command, action: Action, { env, str
             if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
           for (const { problem, server } of servers) if (problem !== undefined) context.terminal.out(`${server}: ${visible(problem)}\n`);
         });
-        return exitCodes.done;
       }),
     );
   db.command('shell <server> [arguments...]')

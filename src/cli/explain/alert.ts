@@ -47,7 +47,7 @@ function done(context: Context, result: { name: string }, text: string): number 
   return exitCodes.done;
 }
 
-async function list(context: Context): Promise<number> {
+async function list(context: Context): Promise<void> {
   const { colour, out } = context.terminal;
   printResult(context, await context.ops.listAlertChannels(), (channels) => {
     const rows = channels.map(({ delay_s: delayS, failure, format, host, name, open, to }) =>
@@ -55,5 +55,4 @@ async function list(context: Context): Promise<number> {
     );
     out(renderTable(['NAME', 'FORMAT', 'TO', 'DELAY', 'OPEN', 'FAILURE'], rows, colour));
   });
-  return exitCodes.done;
 }

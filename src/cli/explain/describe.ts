@@ -1,6 +1,5 @@
 // describe KIND ID…: prints a record and its related records.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { describeProblem, type Problem } from '#model/core/problem.ts';
 import type { Description } from '#ops/explain/describe.ts';
@@ -22,14 +21,13 @@ export function addDescribeCommand(program: Command, action: Action): void {
     .action(action((context, kind, ids) => describe(context, splitKind(kind, ids))));
 }
 
-async function describe(context: Context, selection: Selection): Promise<number> {
+async function describe(context: Context, selection: Selection): Promise<void> {
   await printResult(context, await context.ops.describeRecords(selection), async (descriptions) => {
     for (const [at, one] of descriptions.entries()) {
       if (at > 0) context.terminal.out('\n');
       await printOne(context, one);
     }
   });
-  return exitCodes.done;
 }
 
 const titles: Partial<Record<Kind, string>> = {

@@ -1,7 +1,6 @@
 // why KIND/ID, why SERVICE: prints the explanation of a record, and the last output of its failed instances.
 import type { Command } from '@commander-js/extra-typings';
 import { age } from '#model/core/duration.ts';
-import { exitCodes } from '#model/core/errors.ts';
 import type { Event, ServiceInstance } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { hasFailed } from '#plan/logs/subjects.ts';
@@ -23,14 +22,13 @@ export function addWhyCommand(program: Command, action: Action): void {
     .action(action(async (context, words) => why(context, await context.ops.completeName({ name: words.join('/'), orNode: true }))));
 }
 
-async function why(context: Context, subject: string): Promise<number> {
+async function why(context: Context, subject: string): Promise<void> {
   const { has_canaries: hasCanaries, ...found } = await context.ops.explainSubject({ subject });
   const { lines = [] } = hasCanaries ? await readCanaryCalls(context, found.id) : {};
   await printResult(context, { ...found, actual: [...found.actual, ...lines] }, async (explanation) => {
     context.terminal.out(textOf(context, explanation));
     await printLastOutput(context, await failedInstances(context, explanation));
   });
-  return exitCodes.done;
 }
 
 async function failedInstances(context: Context, { kind, id }: Explanation): Promise<ServiceInstance[]> {

@@ -1,7 +1,7 @@
 // grant list|add|revoke: shows, gives and ends the access of services to machines.
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
-import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { ListedGrant } from '#ops/grants/grants.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
 import { type Action, idArgument } from '#cli/core/command.ts';
@@ -38,7 +38,7 @@ export function addGrantCommands(program: Command, action: Action): void {
 
 const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad' } as const satisfies Record<ListedGrant['state'], Tone>;
 
-async function list(context: Context): Promise<number> {
+async function list(context: Context): Promise<void> {
   const { clock, terminal } = context;
   printResult(context, await context.ops.listGrants(), (grants) => {
     const rows = grants.map((grant): Cell[] => [
@@ -48,7 +48,6 @@ async function list(context: Context): Promise<number> {
     ]);
     terminal.out(renderTable([...grantColumns.map(({ name }) => name), 'INSTANCES', 'STATE'], rows, terminal.colour));
   });
-  return exitCodes.done;
 }
 
 async function add(context: Context, names: string[], flags: GrantFlags): Promise<number> {

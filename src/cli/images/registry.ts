@@ -1,6 +1,5 @@
 // registry login|list|logout: manages the cluster's logins for private registries.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import { loginTitle } from '#ops/images/registries.ts';
 import type { Action } from '#cli/core/command.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -27,7 +26,6 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
         printResult(context, saved, () =>
           terminal.out(`login for ${loginTitle(saved)} ${accepted}${saved.changed ? 'saved' : 'unchanged'}\n`),
         );
-        return exitCodes.done;
       }),
     );
   group
@@ -40,7 +38,6 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
           const rows = logins.map((one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by].map((text) => ({ text })));
           terminal.out(renderTable(['REGISTRY', 'STACK', 'UPDATED', 'BY'], rows, terminal.colour));
         });
-        return exitCodes.done;
       }),
     );
   group
@@ -51,7 +48,6 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
       action(async (context, registry, { stack }) => {
         const deleted = await context.ops.logoutRegistry({ registry, stack });
         printResult(context, deleted, () => context.terminal.out(`login for ${loginTitle(deleted)} deleted\n`));
-        return exitCodes.done;
       }),
     );
 }

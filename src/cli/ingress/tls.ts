@@ -1,6 +1,5 @@
 // tls list|root: shows the certificates of routes.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
 import type { Action } from '#cli/core/command.ts';
 import { untilOf } from '#cli/output/columns.ts';
@@ -19,7 +18,6 @@ export function addTlsCommands(program: Command, action: Action): void {
           const cells = rows.map((row) => cellsOf(row, clock.now()));
           terminal.out(renderTable(['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'PROBLEM'], cells, terminal.colour));
         });
-        return exitCodes.done;
       }),
     );
   tls
@@ -28,7 +26,6 @@ export function addTlsCommands(program: Command, action: Action): void {
     .action(
       action(async (context) => {
         printResult(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => context.terminal.out(pem));
-        return exitCodes.done;
       }),
     );
 }

@@ -44,7 +44,6 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
           if (command !== undefined)
             context.terminal.out(`saved it in the target ${target}. To read it without the cluster: ${command} >${name}\n`);
         });
-        return exitCodes.done;
       }),
     );
   withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').action(
@@ -54,7 +53,6 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
         printResult(context, key, () => context.terminal.out(recoveryKeyText(key.recovery_key))),
       );
       context.terminal.err('The controllers write a backup for this key within five minutes. Earlier backups need the previous key.\n');
-      return exitCodes.done;
     }),
   );
   addSealCommands(cluster, action, stdin);
@@ -84,7 +82,6 @@ function addRestoreCommands(cluster: Command, action: Action, env: Environment):
         const result = await context.ops.confirmRestore();
         const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';
         printResult(context, result, () => context.terminal.out(`${text}\n`));
-        return exitCodes.done;
       }),
     );
 }

@@ -1,6 +1,6 @@
 // Command line definition of `upgrade`, which loads on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { PhotonError, exitCodes } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { DirectAction } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { count } from '#model/core/count.ts';
@@ -32,7 +32,6 @@ export function addUpgradeCommand(program: Command, action: DirectAction, env: E
             out(`${count(switched.length, 'machine')} returned to the previous release.\n`),
           );
         else printUpgraded(context, await commands.upgrade(run, files));
-        return exitCodes.done;
       }),
     );
 }

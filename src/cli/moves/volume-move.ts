@@ -80,7 +80,6 @@ export function addMoveCommands(volume: Command, action: Action): void {
           const rows = moves.map((move) => cellsOf(move, clock.now()).map((text) => ({ text })));
           terminal.out(renderTable(header, rows, terminal.colour));
         });
-        return exitCodes.done;
       }),
     );
 }

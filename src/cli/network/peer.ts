@@ -1,6 +1,5 @@
 // peer add|list|delete: manages people's devices in the WireGuard mesh. A device's private key is created here, and only printed.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import { keepaliveS, wireguardMtu } from '#model/network/wireguard.ts';
 import type { AddedDevice } from '#ops/network/devices.ts';
 import type { Action } from '#cli/core/command.ts';
@@ -24,12 +23,11 @@ export function addPeerCommands(program: Command, action: Action): void {
     .action(
       action(async (context, name) => {
         printResult(context, await context.ops.deleteDevice({ name }), () => context.terminal.out(`device ${name} deleted\n`));
-        return exitCodes.done;
       }),
     );
 }
 
-async function add(context: Context, name: string): Promise<number> {
+async function add(context: Context, name: string): Promise<void> {
   const { createWireguardKey, publicKeyOf } = await import('#platform/system/wireguard.ts');
   const privateKey = createWireguardKey();
   const added = await context.ops.addDevice({ name, publicKey: publicKeyOf(privateKey) });
@@ -39,7 +37,6 @@ async function add(context: Context, name: string): Promise<number> {
   dashboard  ${dashboards.join(', ')}
   routes     ${ingress.length === 0 ? 'no node has the role ingress' : `let their host names resolve to ${ingress.join(', ')}`}\n`);
   });
-  return exitCodes.done;
 }
 
 /** For wg-quick and WireGuard's apps. */

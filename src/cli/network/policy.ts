@@ -65,7 +65,7 @@ function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
 }
 
 /** In each format, stdout has only documents, so that `apply` accepts it. */
-async function suggest(context: Context): Promise<number> {
+async function suggest(context: Context): Promise<void> {
   const { terminal } = context;
   const { policies, all_allowed: allAllowed, warnings } = await context.ops.suggestMissingPolicies();
   const documents = policies.map(({ record }) => record);
@@ -74,5 +74,4 @@ async function suggest(context: Context): Promise<number> {
   );
   if (allAllowed) terminal.err('policies already allow all calls of the last day\n');
   for (const warning of warnings) terminal.err(`warning: ${warning}\n`);
-  return exitCodes.done;
 }

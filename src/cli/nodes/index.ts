@@ -40,19 +40,16 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
         done: 'cordoned: it gets no new instances',
         already: 'is cordoned already',
       });
-      return exitCodes.done;
     }),
   );
   command('uncordon', 'end a cordon or a drain').action(
     action(async (context, node) => {
       printChange(context, await context.ops.uncordonNode({ node }), { done: 'active again', already: 'is active already' });
-      return exitCodes.done;
     }),
   );
   command('resume', 'let a suspended node write to the store again').action(
     action(async (context, node) => {
       printChange(context, await context.ops.resumeNode({ node }), { done: 'resumed: it may write again', already: 'is not suspended' });
-      return exitCodes.done;
     }),
   );
   command('drain', 'move the instances of a node elsewhere, with their data')
@@ -76,12 +73,11 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
     .action(
       action(async (context, node, { force }) => {
         printDeleted(context, await context.ops.deleteNode({ node, force }));
-        return exitCodes.done;
       }),
     );
 }
 
-async function label(context: Context, node: string, words: readonly string[]): Promise<number> {
+async function label(context: Context, node: string, words: readonly string[]): Promise<void> {
   const set = words.filter((word) => word.includes('=')).map((word) => word.split(/=(.*)/s, 2) as [string, string]);
   const others = words.filter((word) => !word.includes('='));
   const unclear = others.find((word) => !word.endsWith('-'));
@@ -89,7 +85,6 @@ async function label(context: Context, node: string, words: readonly string[]): 
     throw new PhotonError('invalid_argument', `${JSON.stringify(unclear)} is no label`, { expected: 'NAME=VALUE, or NAME- to remove it' });
   const result = await context.ops.labelNode({ node, set: Object.fromEntries(set), remove: others.map((word) => word.slice(0, -1)) });
   printChange(context, result, { done: 'labelled', already: 'has these labels already' });
-  return exitCodes.done;
 }
 
 const drainText = ({ id, changed }: DrainStarted): string => `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;

@@ -64,7 +64,6 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
       action(async (context, id) => {
         const texts = { done: 'revoked: no more machines can join with it', already: 'is revoked already' };
         printChange(context, await context.ops.revokeToken({ token: id }), texts);
-        return exitCodes.done;
       }),
     );
   node
@@ -77,7 +76,6 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
     action(async (context, machine, options) => {
       const result = await context.ops.approveMachine({ machine, ...options });
       printChange(context, result, { done: `approved: it joins as node/${result.node_id}`, already: '' });
-      return exitCodes.done;
     }),
   );
   node
@@ -86,7 +84,6 @@ export function addJoinCommands(node: Command, action: Action, env: Environment,
     .action(
       action(async (context, machine) => {
         printChange(context, await context.ops.rejectMachine({ machine }), { done: 'rejected', already: 'is rejected already' });
-        return exitCodes.done;
       }),
     );
 }
@@ -100,7 +97,7 @@ function printAdded(context: Context, results: readonly AddedNode[]): number {
   return exitCodes.failed;
 }
 
-async function create(context: Context, options: TokenOptions): Promise<number> {
+async function create(context: Context, options: TokenOptions): Promise<void> {
   const { terminal } = context;
   const result = await context.ops.createToken(options);
   printWarnings(context, result);
@@ -110,7 +107,6 @@ async function create(context: Context, options: TokenOptions): Promise<number> 
       `Run this command on the new machine as root, within ${age(options.ttlMs)}. It works for ${count(options.uses, 'machine')} and is not shown again.\n`,
     );
   });
-  return exitCodes.done;
 }
 
 /** Prints the machines that can still join. A table without `match` has only the latest machines of a sender with many. */

@@ -32,7 +32,6 @@ export function addRotateKeyCommand(secret: Command, action: Action): void {
         const result = await rotate(context, { to_disk: options.toDisk, is_lost: options.keyIsLost, is_stolen: options.keyIsStolen });
         printResult(context, result, () => context.terminal.out(`the master key is now ${result.key_id}\n`));
         context.terminal.err(backupFollows);
-        return exitCodes.done;
       }),
     );
 }
@@ -56,7 +55,7 @@ async function rotate(context: Context, input: InputOf<'rotateKey'>): Promise<{ 
   return result;
 }
 
-async function seal(context: Context, isLost: boolean, isStolen: boolean): Promise<number> {
+async function seal(context: Context, isLost: boolean, isStolen: boolean): Promise<void> {
   const { terminal } = context;
   const result = await context.ops.splitNewKey({ is_lost: isLost });
   terminal.err(`The shares, shown only this once. Give each to another person: without ${sharesNeeded} of them, all secrets are lost.\n\n`);
@@ -68,7 +67,6 @@ async function seal(context: Context, isLost: boolean, isStolen: boolean): Promi
   terminal.err(
     `The master key is on no disk. Each time that all controllers have stopped: photoncloud-ctl cluster unseal\n${backupFollows}`,
   );
-  return exitCodes.done;
 }
 
 async function unseal(context: Context, stdin: () => Promise<Uint8Array>): Promise<number> {

@@ -63,7 +63,6 @@ export function addSecretCommands(program: Command, action: Action, host: Secret
       action(async (context, name, version, { stack }) => {
         const found = await context.ops.showSecret({ name, stack, version });
         printResult(context, found, ({ value }) => host.streams.stdout.write(Buffer.from(value, 'base64')));
-        return exitCodes.done;
       }),
     );
   command('history', 'list the versions of a secret, the current one first').action(
@@ -72,7 +71,6 @@ export function addSecretCommands(program: Command, action: Action, host: Secret
   command('delete', 'delete a secret with all its versions; refused while a service uses it').action(
     action(async (context, name, { stack }) => {
       printDeleted(context, await context.ops.deleteSecret({ name, stack }));
-      return exitCodes.done;
     }),
   );
   secrets
@@ -81,7 +79,6 @@ export function addSecretCommands(program: Command, action: Action, host: Secret
     .action(
       action(async (context) => {
         printResult(context, await context.ops.readPublicKey(), ({ public_key: key }) => context.terminal.out(`${key}\n`));
-        return exitCodes.done;
       }),
     );
   addRotateKeyCommand(secrets, action);
@@ -125,7 +122,6 @@ function addValueCommands(secrets: Command, action: Action, host: SecretHost): v
       const encrypted = await encryptContent(content, (await context.ops.readPublicKey()).public_key);
       const document = { kind: 'Secret', name: content.name, stack: stackOfScope(content.scope), encrypted };
       printResult(context, document, () => context.terminal.out(`---\n${renderData('yaml', document)}`));
-      return exitCodes.done;
     }),
   );
 }

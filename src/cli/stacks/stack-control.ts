@@ -1,6 +1,5 @@
 // stack stop|start|restart|rollback|logs|env: the verbs of Docker Compose for a stack, or for some of its services.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type Action, waitFlag } from '#cli/core/command.ts';
@@ -61,7 +60,6 @@ export function addStackControl(stacks: Command, action: Action): void {
           ]);
           for (const line of lines) context.terminal.out(`${escapeInvisible(line)}\n`);
         });
-        return exitCodes.done;
       }),
     );
 }

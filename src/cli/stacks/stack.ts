@@ -149,7 +149,7 @@ const toneOf = {
   failed: 'bad',
 } as const satisfies Record<string, Tone>;
 
-async function list(context: Context): Promise<number> {
+async function list(context: Context): Promise<void> {
   const { terminal } = context;
   printResult(context, await context.ops.listStacks(), (stacks) => {
     const rows = stacks.map(({ ready, services, stack, state }): Cell[] => [
@@ -159,10 +159,9 @@ async function list(context: Context): Promise<number> {
     ]);
     terminal.out(renderTable(['STACK', 'READY', 'STATE'], rows, terminal.colour));
   });
-  return exitCodes.done;
 }
 
-async function status(context: Context, stack: string): Promise<number> {
+async function status(context: Context, stack: string): Promise<void> {
   const { terminal } = context;
   printResult(context, await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(terminal, event)), (states) => {
     const rows = states.map(({ desired, image, ready, reason = '', service, state }): Cell[] => [
@@ -175,5 +174,4 @@ async function status(context: Context, stack: string): Promise<number> {
     terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
     printPublished(terminal, states);
   });
-  return exitCodes.done;
 }

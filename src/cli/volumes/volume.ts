@@ -38,7 +38,6 @@ export function addVolumeCommands(program: Command, action: Action): void {
     .action(
       action(async (context, slot, node) => {
         printResult(context, await context.ops.bindVolume({ slot, node }), () => context.terminal.out(`volume/${slot} bound to ${node}\n`));
-        return exitCodes.done;
       }),
     );
   volume
@@ -65,7 +64,6 @@ export function addVolumeCommands(program: Command, action: Action): void {
               `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
             );
         });
-        return exitCodes.done;
       }),
     );
   volume
@@ -81,7 +79,6 @@ export function addVolumeCommands(program: Command, action: Action): void {
         printResult(context, await deleting, (deleted) => {
           for (const { node_id: id } of deleted) context.terminal.out(`volume ${name} on ${id} deleted\n`);
         });
-        return exitCodes.done;
       }),
     );
 }

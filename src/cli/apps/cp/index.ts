@@ -1,6 +1,6 @@
 // cp SOURCE DESTINATION: copies files to and from the container of an app, as `docker compose cp` does.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { type Action, positiveNumber } from '#cli/core/command.ts';
 import type { Streams } from '#cli/apps/debug.ts';
 
@@ -24,7 +24,6 @@ export function addCopyCommand(program: Command, action: Action, streams: Stream
         const common = { context, streams, followLink, remote: remote.path };
         if (from) await copyOut({ ...common, local: destination }, instances[0]);
         else await copyIn({ ...common, local: source }, instances);
-        return exitCodes.done;
       }),
     );
 }

@@ -7,7 +7,6 @@ import type { PhotonError } from '#model/core/errors.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
 import { isShutDown } from '#plan/apps/instances/shutdown.ts';
-import type { NodePlan } from '#plan/core/node/snapshot.ts';
 import { refusalText } from '#plan/store/store-trust.ts';
 import { TlsReports } from '#agent/ingress/tls-reports.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
@@ -38,8 +37,6 @@ export interface Agent {
   unhealthy(): string | undefined;
   /** Why the agent is not ready, or undefined. */
   unready(): string | undefined;
-  /** The last plan, for tests and `why`. */
-  lastPlan(): NodePlan | undefined;
 }
 
 const noPassForMs = 180_000;
@@ -117,10 +114,6 @@ class NodeAgent implements Agent {
 
   unready(): string | undefined {
     return this.unhealthy() ?? whyNotTrusted(this.#lastPass?.reading);
-  }
-
-  lastPlan(): NodePlan | undefined {
-    return this.#lastPass?.plan;
   }
 
   async #pass({ dirty, full }: Pass): Promise<{ againInMs?: number }> {

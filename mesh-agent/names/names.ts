@@ -5,7 +5,6 @@
 import { createSocket, type Socket as DatagramSocket } from 'node:dgram';
 import { createServer, type Server, type Socket } from 'node:net';
 import { contain, containEach } from '#platform/exceptions.ts';
-import type { Clock, Log } from '#platform/ports.ts';
 import { isLoopback } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import {
@@ -23,13 +22,12 @@ import { closeServer, listenAt, listenForDatagrams } from '#mesh-agent/io/listen
 import { detect } from '#mesh-agent/io/protocol-detect.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import { stopReceiving } from '#mesh-agent/io/process-messages.ts';
-import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { noStack } from './address-table.ts';
 import { Budget } from './budget.ts';
 import { type Caller, Callers } from './callers.ts';
 import { type Client, DnsServer } from './dns-server.ts';
 import { HostResolvers } from './host-resolvers.ts';
-import { RefusalLog } from './refusal-log.ts';
+import { RefusalLog, type RefusalLogPorts } from './refusal-log.ts';
 import { UdpFlows } from './udp-flows.ts';
 import { answerTrial } from './zone.ts';
 
@@ -41,11 +39,8 @@ export interface NamesConfig {
   resolvers: { file: string; port: number };
 }
 
-export interface NamesPorts {
-  clock: Clock;
-  log: Log;
+export interface NamesPorts extends RefusalLogPorts {
   limits: Limits;
-  metrics: MeshMetrics;
 }
 
 const what = 'names';

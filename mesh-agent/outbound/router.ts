@@ -8,40 +8,23 @@ import type { BasePorts } from '#platform/ports.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
 import { type ResolvedTraffic, trafficSettingsOf } from '#model/network/defaults.ts';
 import type { Field } from '#http2/field.ts';
-import type { Environment } from '#model/core/generated.ts';
 import type { PairView, CallPathView } from '#model/network/sidecar-view.ts';
-import { describeRule, type ModeSettings, type Transport } from '#plan/network/policies/mtls-policy.ts';
-import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
+import { describeRule, type Transport } from '#plan/network/policies/mtls-policy.ts';
 import { Balancer } from './balancer.ts';
-import { Connections, type LiveConnection } from './connections.ts';
-import type { Discovery, Target } from '#mesh-agent/discovery/discovery.ts';
+import { Connections, type ConnectionsOptions, type LiveConnection } from './connections.ts';
+import type { Target } from '#mesh-agent/discovery/discovery.ts';
 import { asCallFailure, CallFailure } from '#mesh-agent/io/call-failure.ts';
 import { exchange, type ExchangeResult } from '#mesh-agent/http1/proxy-request.ts';
 import { isRepeatable, type RequestHead } from '#mesh-agent/http1/message-head.ts';
 import type { Downstream } from '#mesh-agent/http1/downstream.ts';
 import { relay } from '#mesh-agent/http2/relay.ts';
 import type { Http2Request } from '#mesh-agent/http2/request.ts';
-import type { Identity } from '#mesh-agent/config/identity.ts';
-import type { Limits } from '#mesh-agent/io/limits.ts';
-import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { noneDropped, ownInAnswers } from '#mesh-agent/http1/reserved-headers.ts';
-import { keyOfEndpoint, type Route, Routing } from './route-table.ts';
+import { keyOfEndpoint, type Route, Routing, type RoutingOptions } from './route-table.ts';
 import { Waiting } from './request-queue.ts';
 import { type Session, sessionOf } from './sticky.ts';
 
-export interface CallsOptions extends BasePorts {
-  service: string;
-  clusterId: string;
-  environment: Environment;
-  discovery: Discovery;
-  identity: () => Identity | undefined;
-  settings: () => ModeSettings;
-  /** Addresses of the own node. */
-  ownHosts: () => ReadonlySet<string>;
-  nodeId: string | undefined;
-  limits: Limits;
-  metrics: MeshMetrics;
-  refusals: Refusals;
+export interface CallsOptions extends BasePorts, ConnectionsOptions, RoutingOptions {
   /** Replaces another process, which may have seen instances until now. */
   takesOver?: boolean;
 }

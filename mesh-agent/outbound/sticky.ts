@@ -2,6 +2,7 @@
 // Guarantees: all ingress nodes read the cookie alike, without shared state. It shows no name or address, and can only choose among the
 // ready instances of the called service.
 import { sha256Hex } from '#model/core/digest.ts';
+import { oncePer } from '#model/core/once-per.ts';
 import { stickyHeader } from '#model/ingress/route-options.ts';
 import { parseCalledName } from '#model/core/address.ts';
 import type { Fields } from '#mesh-agent/http1/headers.ts';
@@ -14,13 +15,7 @@ export interface Session {
   cookieFor(route: Route): string;
 }
 
-const tokens = new WeakMap<Route, string>();
-
-function tokenOf(route: Route): string {
-  const token = tokens.get(route) ?? sha256Hex(route.instanceId).slice(0, 16);
-  tokens.set(route, token);
-  return token;
-}
+const tokenOf = oncePer((route: Route) => sha256Hex(route.instanceId).slice(0, 16));
 
 /** Undefined unless Caddy has marked the request as sticky. */
 export function sessionOf(target: string, fields: Fields): Session | undefined {

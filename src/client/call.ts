@@ -70,7 +70,7 @@ export async function callService(name: string, path: string, options: CallOptio
     } catch (thrown) {
       const pauseMs = firstPauseMs * 2 ** attempt * (0.5 + Math.random());
       if (attempt >= retries || !mayRepeat(thrown, options) || performance.now() + pauseMs >= deadline) throw thrown;
-      await pause(pauseMs, options.signal);
+      await systemClock.sleep(pauseMs, options.signal).catch(() => undefined);
     }
   }
 }
@@ -92,18 +92,6 @@ function mayRepeat(thrown: unknown, { method, body }: CallOptions): boolean {
   if (!(thrown instanceof PhotonError) || thrown.code !== 'mesh_upstream_failed' || !thrown.cause || isStream(body)) return false;
   const refused = (thrown.cause as NodeJS.ErrnoException).code === 'ECONNREFUSED';
   return refused || idempotent.has(method ?? (body === undefined ? 'GET' : 'POST'));
-}
-
-function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      clearTimeout(timer);
-      signal?.removeEventListener('abort', done);
-      resolve();
-    };
-    const timer = setTimeout(done, ms);
-    signal?.addEventListener('abort', done, { once: true });
-  });
 }
 
 function isStream(body: CallOptions['body']): body is Readable | AsyncIterable<Uint8Array> {

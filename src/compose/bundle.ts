@@ -3,6 +3,7 @@
 // are included whole.
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { largestSecretBytes } from '#model/secrets/secrets.ts';
 import { isImageId } from '#plan/images/reference.ts';
 import type { ImageBuild } from './build.ts';
@@ -47,12 +48,7 @@ export interface ComposeMachine {
 /** Returns the absolute form of a path, without `.` and `..`. */
 function resolvePath(directory: string, path: string, home: () => string): string {
   const whole = /^~(\/|$)/.test(path) ? home() + path.slice(1) : path.startsWith('/') ? path : `${directory}/${path}`;
-  const parts: string[] = [];
-  for (const part of whole.split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
-  }
-  return `/${parts.join('/')}`;
+  return normalizePath(whole);
 }
 
 /** Converts the files once, and keeps what the conversion reads. `images`: those that need an entry in `image_volumes`. */

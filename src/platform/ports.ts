@@ -3,7 +3,7 @@
 import type { CallView } from '#model/network/sidecar-view.ts';
 import type { CaddyFeature, DriverName, Node } from '#model/core/generated.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
-import type { HookTarget } from '#plan/core/node/snapshot.ts';
+import type { HookTarget, ServedView } from '#plan/core/node/snapshot.ts';
 import type { LocalConnection } from '#plan/network/firewall/local-connections.ts';
 import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
@@ -230,15 +230,11 @@ export interface Output {
 }
 
 /** A detached process of ours: a sidecar, a managed Caddy, or an app of the process driver. */
-export interface ProcessSpec {
+export interface ProcessSpec extends Launch {
   /** Unique on the node; names the state file and the log file. */
   name: string;
-  command: string;
-  args: string[];
-  env: Record<string, string>;
   /** The file in memory with the variables of its secrets, for commands beside it. */
   secretVariables?: string;
-  cwd?: string;
   uid?: number;
   gid?: number;
   /** Not trusted: it can gain no privileges. Any other process may listen on ports below 1024 as its user. */
@@ -419,20 +415,7 @@ export interface SidecarAdmin {
   /** Open inbound connections of an instance, at least 1 while more may arrive; undefined if the sidecar does not answer. */
   inboundConnections(service: string, instanceId: string): Promise<number | undefined>;
   /** The services it serves now, with configuration digest, callable instances, certificate, and fingerprints of the trusted roots. */
-  services(): Promise<
-    | {
-        service: string;
-        configDigest: string;
-        instances: string[];
-        fingerprintSha256: string;
-        trusts: string[];
-        problems: string[];
-        /** Listen addresses that another process uses. */
-        taken: string[];
-        closedStreams?: Record<string, string>;
-      }[]
-    | undefined
-  >;
+  services(): Promise<(ServedView & { service: string })[] | undefined>;
   /** Makes the sidecar reload its configuration and certificates; resolves when they are in effect. */
   reload(): Promise<void>;
   /** Makes the sidecar start its successor and pass on its ports; resolves when the successor serves. */

@@ -2,6 +2,7 @@
 // Guarantees: never throws. The expressions of a service take at most `mostSteps` for a node, whatever the node's record contains.
 // Only the controller and the CLI may import this module: the library would enlarge the other programs.
 import { type ASTNode, Environment, ParseError, type ParseResult } from '@marcbachmann/cel-js';
+import { oncePer } from '#model/core/once-per.ts';
 import { type Constraint, constraintsOf, nodeIdLabel, parseConstraint } from './constraints.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import { type Problem, show } from '#model/core/problem.ts';
@@ -182,11 +183,10 @@ export function expressionProblems(service: Pick<Service, 'placement'>): Problem
 
 // ---------------------------------------------------------------- evaluation
 
-const machines = new WeakMap<Node, Machine>();
+const machineOf = oncePer((record: Node) => new Machine(record));
 
 function run(program: ParseResult, record: Node, more?: { label: string; values: string[] }): Verdict {
-  let node = machines.get(record);
-  if (!node) machines.set(record, (node = new Machine(record)));
+  const node = machineOf(record);
   // A stack would take ten times as long as the rest of an error.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
@@ -224,10 +224,5 @@ function expressionTestOf(source: string): NodeTest {
   const compiled = compile(source);
   if ('problem' in compiled) return () => compiled;
   if (compiled.steps > mostSteps) return () => ({ problem: 'it costs too much' });
-  const kept = new WeakMap<Node, Verdict>();
-  return (node) => {
-    let verdict = kept.get(node);
-    if (verdict === undefined) kept.set(node, (verdict = run(compiled.program, node)));
-    return verdict;
-  };
+  return oncePer((node: Node) => run(compiled.program, node));
 }

@@ -9,16 +9,12 @@ export interface StoredValue {
   value: string;
   createRevision: number;
   modRevision: number;
+  /** Lease id in decimal, '0' without one. */
   lease: string;
 }
 
 /** A valid record with its key and the revisions of its writes. */
-export interface Entry<R> {
-  key: string;
-  modRevision: number;
-  createRevision: number;
-  /** Lease id in decimal, '0' without one. */
-  lease: string;
+export interface Entry<R> extends Omit<StoredValue, 'value'> {
   record: R;
   /** Fields that this version does not know. They are kept when the record is written back. */
   unknown: UnknownField[];

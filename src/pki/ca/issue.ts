@@ -4,6 +4,7 @@
 // of a request, only the public key is used.
 import { randomBytes, sign, type KeyObject, X509Certificate } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
+import { oncePer } from '#model/core/once-per.ts';
 import { authorityLifetimeMs, leafLifetimeMs, type Validity, validityOf } from '#plan/certificates/lifetime.ts';
 import { type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { fingerprintSha256, readCertificate } from '#pki/x509/certificate.ts';
@@ -189,12 +190,10 @@ interface IssuerFacts {
 }
 
 /** One authority signs thousands of certificates and never changes. */
-const knownIssuers = new WeakMap<Authority, IssuerFacts>();
+const issuerFacts = oncePer(readIssuerFacts);
 
 /** What a certificate copies from its issuer: the exact bytes of the name, the key id, and the limits of its validity. */
-function issuerFacts(issuer: Authority): IssuerFacts {
-  const known = knownIssuers.get(issuer);
-  if (known) return known;
+function readIssuerFacts(issuer: Authority): IssuerFacts {
   const facts = readCertificate(issuer.certificate.raw);
   const body = der.elementsOf(
     der.elementsOf(der.parseDer(issuer.certificate.raw), der.tags.sequence, 'the authority')[0],
@@ -203,9 +202,7 @@ function issuerFacts(issuer: Authority): IssuerFacts {
   );
   const name = body[5];
   if (!name || facts.subjectKeyId === undefined) throw der.malformed('the authority has no subject or no key id');
-  const found = { name, keyId: Buffer.from(facts.subjectKeyId, 'hex'), validity: facts };
-  knownIssuers.set(issuer, found);
-  return found;
+  return { name, keyId: Buffer.from(facts.subjectKeyId, 'hex'), validity: facts };
 }
 
 /** 16 random bytes that begin with 0x40 to 0x7f: a positive number in its shortest DER form. */

@@ -88,7 +88,7 @@ export class EtcdConnection {
         const error = asPhotonError(thrown);
         const pause = Math.min(pauseMs.most, pauseMs.first * 2 ** attempt) * (0.5 + Math.random());
         if (!isTransient(error) || performance.now() - started + pause >= totalMs) throw error;
-        await this.#pause(pause);
+        await systemClock.sleep(pause, this.#closed.signal).catch(() => undefined);
       }
     }
   }
@@ -215,18 +215,6 @@ export class EtcdConnection {
 
   #checkOpen(): void {
     if (this.#closed.signal.aborted) throw new PhotonError('aborted', 'the connection to etcd was closed');
-  }
-
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const done = (): void => {
-        clearTimeout(timer);
-        this.#closed.signal.removeEventListener('abort', done);
-        resolve();
-      };
-      const timer = setTimeout(done, ms);
-      this.#closed.signal.addEventListener('abort', done, { once: true });
-    });
   }
 }
 

@@ -37,12 +37,11 @@ export async function list(context: Context, filter: CertificateFilter): Promise
 }
 
 /** Prints all details of the matching certificates. */
-export async function show(context: Context, name: string): Promise<number> {
+export async function show(context: Context, name: string): Promise<void> {
   const { clock, terminal } = context;
   printResult(context, await resultOf(context, context.ops.findCertificates({ name })), (found) =>
     terminal.out(found.map((one) => describeCertificate(one, clock.now())).join('\n')),
   );
-  return exitCodes.done;
 }
 
 function describeCertificate(one: InventoryEntry, nowMs: number): string {
@@ -101,13 +100,12 @@ export async function verify(context: Context, file: string, rootsFile: string |
 }
 
 /** Not an operation: a client of the API has the roots already. The store has only their fingerprints. */
-export async function root(context: Context): Promise<number> {
+export async function root(context: Context): Promise<void> {
   const recordsOf = async <T>(kind: string): Promise<T[]> =>
     (await context.ops.listRecords({ kind })).flatMap(({ record, valid }) => (valid ? [record as T] : []));
   const [authorities, controllers] = await Promise.all([recordsOf<CertificateAuthorities>('ca'), recordsOf<Controller>('controller')]);
   const pem = await askForTrustedRoots(controllers, authorities[0]);
   printResult(context, { roots_pem: pem }, () => context.terminal.out(pem));
-  return exitCodes.done;
 }
 
 async function readPemFile(file: string): Promise<string> {

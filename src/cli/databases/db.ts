@@ -86,7 +86,6 @@ function addChanges(db: Command, action: Action): void {
           const result = await context.ops.allowDatabases({ server, stack, allow });
           const may = allow ? 'may create databases' : 'may create no further databases';
           printResult(context, result, () => context.terminal.out(`the stack ${stack} ${may} on ${server}\n`));
-          return exitCodes.done;
         }),
       );
   db.command('rotate <server>')
@@ -128,7 +127,6 @@ function addChanges(db: Command, action: Action): void {
         printResult(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
           context.terminal.out(changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n'),
         );
-        return exitCodes.done;
       }),
     );
 }

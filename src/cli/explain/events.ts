@@ -26,13 +26,12 @@ function tableRecord(record: EventDocument): TableRecord {
   return { id: record.id, valid: true, record };
 }
 
-async function printRecent(context: Context, subject: string | undefined): Promise<number> {
+async function printRecent(context: Context, subject: string | undefined): Promise<void> {
   await printResult(context, await context.ops.listEvents({ subject }), async (events) => {
     const of = subject === undefined ? '' : ` of ${subject}`;
     if (events.length === 0) context.terminal.err(`no events${of}: they are deleted some hours after their last occurrence\n`);
     else await printRecords(context, 'event', events.map(tableRecord));
   });
-  return exitCodes.done;
 }
 
 async function printNew(context: Context, subject: string | undefined): Promise<number> {

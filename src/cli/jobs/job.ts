@@ -98,7 +98,7 @@ async function stop(context: Context, name: string, timeoutMs?: number): Promise
   return run && isOver(run) ? exitCodes.done : code;
 }
 
-async function printJobs(context: Context): Promise<number> {
+async function printJobs(context: Context): Promise<void> {
   const { clock, terminal } = context;
   const cells = (job: JobSummary): Cell[] => {
     const [schedule, last] = [scheduleOf(job), job.last_run];
@@ -115,10 +115,9 @@ async function printJobs(context: Context): Promise<number> {
   printResult(context, await context.ops.listJobs(), (jobs) =>
     terminal.out(renderTable(['JOB', 'SCHEDULE', 'ACTIVE', 'LAST RUN', 'STATE', 'AGE', 'NEXT'], jobs.map(cells), terminal.colour)),
   );
-  return exitCodes.done;
 }
 
-async function printRuns(context: Context, job: string): Promise<number> {
+async function printRuns(context: Context, job: string): Promise<void> {
   const { clock, terminal } = context;
   const cells = (run: ListedRun): Cell[] => {
     if ('invalid' in run) return [{ text: run.key.split('/').at(-1) ?? '' }, { text: 'INVALID', tone: 'bad' }];
@@ -137,14 +136,13 @@ async function printRuns(context: Context, job: string): Promise<number> {
   printResult(context, await context.ops.listRuns({ job }), (runs) =>
     terminal.out(renderTable(['RUN', 'STATE', 'TASKS', 'EXIT', 'TRIGGER', 'AGE', 'TOOK', 'MESSAGE'], runs.map(cells), terminal.colour)),
   );
-  return exitCodes.done;
 }
 
 function printNewest({ terminal }: Context, { newest, run }: RunEvent): void {
   if (newest) terminal.err(`the newest run: job-run/${run.service}/${run.run_id}\n`);
 }
 
-async function printLogs(context: Context, query: OutputQuery): Promise<number> {
+async function printLogs(context: Context, query: OutputQuery): Promise<void> {
   let run!: JobRun;
   const outputs = await follow(context.ops.readJobOutput(query), (event) => {
     run = event.run;
@@ -155,10 +153,9 @@ async function printLogs(context: Context, query: OutputQuery): Promise<number> 
     for (const { cut, task, text } of outputs)
       printOutput(context, query, { task, text, tasks: run.tasks?.length ?? 0, missed: cut === true });
   });
-  return exitCodes.done;
 }
 
-async function followLogs(context: Context, query: OutputQuery): Promise<number> {
+async function followLogs(context: Context, query: OutputQuery): Promise<void> {
   await follow(context.ops.followJobOutput(query), (event) => {
     if (event.type === 'run') return printNewest(context, event);
     if (event.type === 'store') return printStoreEvent(context, event);
@@ -167,7 +164,6 @@ async function followLogs(context: Context, query: OutputQuery): Promise<number>
       printOutput(context, query, event);
     });
   });
-  return exitCodes.done;
 }
 
 function printOutput({ terminal }: Context, query: OutputQuery, output: Pick<OutputEvent, 'task' | 'text' | 'tasks' | 'missed'>): void {

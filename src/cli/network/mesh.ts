@@ -1,6 +1,6 @@
 // mesh endpoints|policies|connections SERVICE, policy explain --live: shows calls on this machine as its sidecars and its kernel see them.
 import type { Command } from '@commander-js/extra-typings';
-import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import type { ConnectionView, EndpointsView, PairView, PoliciesView } from '#model/network/sidecar-view.ts';
 import { withServices } from '#plan/network/firewall/local-connections.ts';
@@ -38,13 +38,12 @@ export function addMeshCommands(program: Command, action: Action, env: Environme
   }
 }
 
-async function meshEndpoints(context: Context, service: string, options: AgentOptions): Promise<number> {
+async function meshEndpoints(context: Context, service: string, options: AgentOptions): Promise<void> {
   const views = await ask<EndpointsView>(context, options, `/endpoints?service=${service}`);
   const known = views.find(({ exists }) => exists) ?? views[0];
   const ways = views.flatMap((view) => view.ways);
   const result = { service, exists: known?.exists ?? false, endpoints: known?.endpoints ?? [], ways };
   printResult(context, result, () => printEndpoints(context, service, result));
-  return exitCodes.done;
 }
 
 function printEndpoints(
@@ -70,16 +69,15 @@ function printEndpoints(
   else context.terminal.out(`no service on this machine has called ${service} recently, or ${service} does not exist\n`);
 }
 
-async function meshPolicies(context: Context, service: string, options: AgentOptions): Promise<number> {
+async function meshPolicies(context: Context, service: string, options: AgentOptions): Promise<void> {
   const { pairs, policies, staleMs } = await policiesOf(context, options, service);
   printResult(context, { service, pairs, policies, stale_ms: staleMs }, () => {
     context.terminal.out(pairsTable(pairs, context));
     warnStale(context, staleMs);
   });
-  return exitCodes.done;
 }
 
-async function meshConnections(context: Context, service: string, options: AgentOptions): Promise<number> {
+async function meshConnections(context: Context, service: string, options: AgentOptions): Promise<void> {
   const dataDir = await dataDirOf(context, options);
   const proxied = await askSidecars<ConnectionView[]>(dataDir, `/live?service=${service}`);
   const live = [...proxied.flat(), ...(await localConnectionsOf(context, dataDir, service))];
@@ -95,7 +93,6 @@ async function meshConnections(context: Context, service: string, options: Agent
     ]);
     context.terminal.out(renderTable(['SIDE', 'CALLER', 'TARGET', 'TRANSPORT', 'REMOTE', 'AGE'], rows, context.terminal.colour));
   });
-  return exitCodes.done;
 }
 
 /** A call that stays in the kernel has no start time. */
@@ -118,7 +115,7 @@ async function localConnectionsOf({ terminal }: Context, dataDir: string, servic
 }
 
 /** Prints how the sidecars of this machine secure calls from `source` to `target`. */
-export async function explainLive(context: Context, source: string, target: string, options: AgentOptions): Promise<number> {
+export async function explainLive(context: Context, source: string, target: string, options: AgentOptions): Promise<void> {
   const { pairs, staleMs } = await policiesOf(context, options, target);
   const found = pairs.filter((one) => one.target === target && (one.source === source || one.source === '*'));
   printResult(context, { source, target, pairs: found, stale_ms: staleMs }, () => {
@@ -126,7 +123,6 @@ export async function explainLive(context: Context, source: string, target: stri
     else context.terminal.out(`no sidecar on this machine serves ${target}, or has recently called it for ${source}\n`);
     warnStale(context, staleMs);
   });
-  return exitCodes.done;
 }
 
 async function ask<T>(context: Context, options: AgentOptions, path: string): Promise<T[]> {

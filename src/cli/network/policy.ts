@@ -1,7 +1,6 @@
 // policy explain SOURCE TARGET: shows how a call between two services is secured, whether it is allowed, and by which rules.
 // policy suggest: prints the policies that allow the calls of the last day.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import type { AccessExplanation, CallExplanation } from '#ops/network/explain.ts';
 import { type Action, idArgument } from '#cli/core/command.ts';
@@ -34,14 +33,13 @@ export function addPolicyCommands(program: Command, action: Action, env: Environ
     .action(action((context) => suggest(context)));
 }
 
-async function explain(context: Context, source: string, target: string): Promise<number> {
+async function explain(context: Context, source: string, target: string): Promise<void> {
   const { terminal } = context;
   const result = await context.ops.explainPolicy({ source, target });
   printResult(context, result, (one) =>
     terminal.out(`${one.source} → ${one.target} in ${one.environment}\n  ${linesOf(one).join('\n  ')}\n`),
   );
   for (const warning of result.warnings) terminal.err(`warning: ${warning}\n`);
-  return exitCodes.done;
 }
 
 function linesOf(explanation: AccessExplanation | CallExplanation): string[] {

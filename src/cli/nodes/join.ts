@@ -110,7 +110,7 @@ async function create(context: Context, options: TokenOptions): Promise<void> {
 }
 
 /** Prints the machines that can still join. A table without `match` has only the latest machines of a sender with many. */
-export async function listPending(context: Context, match: string | undefined): Promise<number> {
+export async function listPending(context: Context, match: string | undefined): Promise<void> {
   await printResult(context, await context.ops.listPendingMachines({ match }), async (documents) => {
     const invalid = documents.filter((one) => one['invalid'] === true);
     const machines = documents.filter((one) => !invalid.includes(one)).map((one) => recordOfDocument('waiting-machine', one));
@@ -121,5 +121,4 @@ export async function listPending(context: Context, match: string | undefined): 
         `${count(number, 'more machine')} from ${sender}. To find one by its key or host name: photoncloud-ctl node list --pending KEY\n`,
       );
   });
-  return exitCodes.done;
 }

@@ -1,6 +1,5 @@
 // get KIND [ID…]: prints records.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { type Action, splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -16,9 +15,8 @@ export function addGetCommand(program: Command, action: Action): void {
 }
 
 /** Prints the selected records. JSON and YAML have only their documents, so that `apply` accepts them. */
-export async function get(context: Context, selection: Selection): Promise<number> {
+export async function get(context: Context, selection: Selection): Promise<void> {
   const { kind, single, records } = await context.ops.getRecords(selection);
   const documents = records.map(({ record }) => record);
   await printResult(context, single ? documents[0] : documents, () => printRecords(context, kind, records));
-  return exitCodes.done;
 }

@@ -28,7 +28,7 @@ async function top(context: Context, subject: Subject): Promise<number> {
   return unanswered.length > 0 ? exitCodes.failed : exitCodes.done;
 }
 
-async function watchTop(context: Context, subject: Subject): Promise<number> {
+async function watchTop(context: Context, subject: Subject): Promise<void> {
   const { terminal } = context;
   const widths: number[] = [];
   for await (const event of context.ops.watchUsage({ subject }))
@@ -39,7 +39,6 @@ async function watchTop(context: Context, subject: Subject): Promise<number> {
       terminal.out(table);
       terminal.err(notes);
     });
-  return exitCodes.done;
 }
 
 function notesOf({ colour }: Terminal, unanswered: readonly Unanswered[]): string {

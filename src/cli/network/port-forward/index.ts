@@ -1,7 +1,6 @@
 // port-forward SERVICE|INSTANCE [LOCAL[:REMOTE]…]: leads ports of this machine to an app, through the agent of its node.
 // Guarantees: listens on loopback only.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import { whenAborted } from '#ops/core/agents.ts';
 import { type Action, onService } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -22,7 +21,7 @@ export function addPortForwardCommand(program: Command, action: Action): void {
     );
 }
 
-async function portForward(context: Context, subject: string, ports: readonly PortPair[]): Promise<number> {
+async function portForward(context: Context, subject: string, ports: readonly PortPair[]): Promise<void> {
   const { terminal } = context;
   const destination = await context.ops.findTunnelDestination({ subject, ports });
   await withTunnels(context, destination, async (tunnels, signal) => {
@@ -44,5 +43,4 @@ async function portForward(context: Context, subject: string, ports: readonly Po
       forwarder.close();
     }
   });
-  return exitCodes.done;
 }

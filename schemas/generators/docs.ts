@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { abilitiesOf, driverFields, driverNames } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
 import { rootOf } from '#model/core/keys.ts';
-import { type Kind, type KindInfo, kinds } from '#model/core/kinds.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { metricsPage } from './metrics.ts';
 
@@ -57,7 +57,7 @@ function rowsOf(schema: Schema, prefix: string): string[] {
 }
 
 function section(kind: Kind): string {
-  const info: KindInfo = kinds[kind];
+  const info = kinds[kind];
   const schema = schemaOf(kind);
   const names = [kind, ...info.aliases].map((name) => `\`${name}\``).join(', ');
   const lines = [

@@ -1,10 +1,10 @@
 // Commands that an operator is advised to run. Each exists; a test calls the help of all of them.
 import type { ServiceInstance } from './generated.ts';
-import { type Kind, type KindInfo, kinds } from './kinds.ts';
+import { type Kind, kinds } from './kinds.ts';
 
 /** Returns the command that edits a record. */
 export function editCommand(kind: Kind, ...ids: string[]): string {
-  const info: KindInfo = kinds[kind];
+  const info = kinds[kind];
   return ['photoncloud-ctl edit', kind, ...(ids.length > 0 ? [ids.join('/')] : []), ...(info.operator ? [] : ['--force'])].join(' ');
 }
 

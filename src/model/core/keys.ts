@@ -1,6 +1,6 @@
 // Builds and parses the keys of records. No other file contains key paths; they come from the table of kinds.
 // Guarantees: `parseKey(clusterId, keyOf(...))` returns the same kind and ids; for a key of another cluster it returns undefined.
-import { type Kind, type KindInfo, kinds } from './kinds.ts';
+import { type Kind, kinds } from './kinds.ts';
 
 /** Root of all records. */
 export const root = 'photoncloud/clusters';
@@ -29,7 +29,7 @@ export function clusterIn(key: string): string | undefined {
 
 /** Returns the part of a kind's keys before the cluster id. */
 export function rootOf(kind: Kind): string {
-  const info: KindInfo = kinds[kind];
+  const info = kinds[kind];
   return roots[info.root ?? 'cluster'];
 }
 

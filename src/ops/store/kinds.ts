@@ -1,14 +1,14 @@
 // Parses kinds and ids as operators write them on the command line and in manifests.
 import { PhotonError } from '#model/core/errors.ts';
 import { idFields } from '#model/core/keys.ts';
-import { type Kind, type KindInfo, kinds } from '#model/core/kinds.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 
 export const allKinds = Object.keys(kinds) as Kind[];
 
 const byName = new Map<string, Kind>();
 for (const kind of allKinds) {
-  const info: KindInfo = kinds[kind];
+  const info = kinds[kind];
   // Two kinds share the title CertificateBinding, so the title identifies neither.
   const titles = allKinds.filter((other) => kinds[other].title === info.title).length === 1 ? [info.title.toLowerCase()] : [];
   for (const name of [kind, ...titles, ...info.aliases]) byName.set(name, kind);

@@ -24,7 +24,7 @@ import { removeWireguard } from '#platform/system/wireguard.ts';
 const appStopS = 60;
 const ownStopS = 2;
 
-/** `volumes`: also deletes the volumes that this node has created, with their data. */
+/** Removes what the agent has left. With `volumes`, also deletes the volumes that this node has created, with their data. */
 export async function clean(config: AgentConfig, { volumes }: { volumes: boolean }): Promise<void> {
   const [clock, log] = [systemClock, silentLog];
   const files = createStateFiles(diskFiles, log, () => clock.now());

@@ -181,7 +181,7 @@ interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'st
   outputs: LogFiles;
 }
 
-/** The API for people, unless it is switched off. */
+/** Opens the API for users, unless it is switched off. */
 async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<MainInterfaces>> {
   const { asking, credentials, drivers, engines, log, outputs, policy, store, usage } = parts;
   // Also without the API: the node still has the images of earlier pushes.
@@ -261,7 +261,7 @@ async function configOf({ config: file, join }: Flags, signal: AbortSignal): Pro
   return join.start && !runs && !isUnit ? config : undefined;
 }
 
-/** A machine joins outside the mesh, so its success says nothing about the way to the store. Throws `store_timeout`. */
+/** Throws `store_timeout` if the mesh does not reach the store. A machine joins outside the mesh, so the join does not show that. */
 async function checkMesh({ data_dir: dataDir }: AgentConfig): Promise<void> {
   const state = await readWireguardState(diskFiles, pathsOf(dataDir));
   // The members may learn the new key only during the first try.
@@ -269,7 +269,7 @@ async function checkMesh({ data_dir: dataDir }: AgentConfig): Promise<void> {
   if (cut) throw new PhotonError('store_timeout', cut.message, { next: `The agent retries by itself: ${cut.advice}` });
 }
 
-/** If a machine that joined before can't join again, its agent still starts, because its apps need it, as after a reboot. Wrong flags stay an error. */
+/** Returns the existing configuration if a rejoin has failed: the agent still starts, as its apps need it. Wrong flags stay an error. */
 async function goOn(thrown: unknown, { configFile, start }: NonNullable<Flags['join']>): Promise<AgentConfig> {
   const error = asPhotonError(thrown);
   const config =
@@ -298,7 +298,7 @@ async function run(signal: AbortSignal, takeTime: () => void): Promise<number> {
   return exitCodes.done;
 }
 
-/** Two agents would start and stop the same apps. Throws `conflict` if another one runs. */
+/** Locks the data directory: two agents would start and stop the same apps. Throws `conflict` if another one runs. */
 async function lockDataDir({ data_dir: path }: Pick<AgentConfig, 'data_dir'>): Promise<{ close(): void }> {
   makeDirectory(path);
   // The apps need their agent even if its disk is full or read-only.
@@ -310,14 +310,14 @@ async function lockDataDir({ data_dir: path }: Pick<AgentConfig, 'data_dir'>): P
   });
 }
 
-/** The first machine has no configuration until its store runs. */
+/** Restores the WireGuard mesh. The first machine has no configuration until its store runs. */
 async function restoreMesh(file: string, signal: AbortSignal): Promise<number> {
   const config = existsSync(file) ? await readAgentConfig(file) : { data_dir: defaultDataDir };
   if (await awaitDataDir(config, signal)) await restoreWireguard(config.data_dir, systemClock.now());
   return exitCodes.done;
 }
 
-/** Without its mount, the directory would look like that of a new node. Returns false after a signal. */
+/** Waits for the mount of the data directory, which would otherwise look like that of a new node. Returns false after a signal. */
 async function awaitDataDir({ data_dir: path }: Pick<AgentConfig, 'data_dir'>, signal: AbortSignal): Promise<boolean> {
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     const point = await missingMountOf(path);

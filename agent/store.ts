@@ -15,7 +15,7 @@ import { readStorePlace, writeStorePlace } from '#agent/store/persisted-state.ts
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import { withWriteBudget } from '#agent/core/write-budget.ts';
 
-/** `controllers`: the controllers to ask for the store's endpoints; absent: none. */
+/** Opens the connection. `controllers`: those to ask for the store's endpoints, if any. */
 export async function openOwnStore(
   config: AgentConfig,
   credentials: () => Promise<Credentials>,
@@ -49,8 +49,8 @@ export async function openOwnStore(
 }
 
 /**
- * If the store refuses this node, it cannot read there that it was deleted, or that its certificate is revoked and has to be replaced: only
- * controllers report the first, and replace the certificate.
+ * Handles a controller's refusal of this node. If the store refuses this node, it cannot read there that it was deleted, or that its
+ * certificate is revoked and has to be replaced: only controllers report the first, and replace the certificate.
  */
 async function onRefusal(
   thrown: unknown,

@@ -34,18 +34,17 @@ export class Applier {
     this.#ports = ports;
   }
 
-  /** Highest store revision of this controller's own writes. */
   get writtenRevision(): number {
     return this.#writtenRevision;
   }
 
-  /** The operator has restored or replaced the store: earlier revisions and failures have no meaning in it. */
+  /** Forgets revisions and failures, which have no meaning in a store that the operator has restored or replaced. */
   forget(): void {
     this.#writtenRevision = 0;
     this.#backoffs.clear();
   }
 
-  /** Milliseconds until the next failed action is due; undefined without failed actions. */
+  /** Returns the milliseconds until the next failed action is due; undefined without failed actions. */
   nextRetryInMs(): number | undefined {
     const nowMs = this.#ports.clock.monotonic();
     const waits = [...this.#backoffs.values()].map((backoff) => backoff.retryAt - nowMs);

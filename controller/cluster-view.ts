@@ -60,7 +60,6 @@ export class ClusterView {
     this.#livenessPrefix = keyOf(clusterId, 'liveness', 'x').slice(0, -1);
   }
 
-  /** Whether the tables have every record that was read. */
   get isComplete(): boolean {
     return this.#missed.size === 0;
   }
@@ -89,7 +88,7 @@ export class ClusterView {
     }
   }
 
-  /** Whether the watch reports an own write that was applied before, or an earlier change. */
+  /** Checks whether the watch reports an own write that was applied before, or an earlier change. */
   #isKnown({ after, key }: Change): boolean {
     const ahead = this.#ahead.get(key);
     if (ahead === undefined || (after && after.modRevision < ahead)) return ahead !== undefined;
@@ -97,7 +96,7 @@ export class ClusterView {
     return after?.modRevision === ahead;
   }
 
-  /** Nodes whose reports must be compared with the records again, or `all`. */
+  /** Returns and forgets the nodes whose reports must be compared with the records again; with `all`, every node. */
   takeReporters(all: boolean): string[] {
     const nodeIds = [...(all ? this.tables.reports.keys() : this.#reporters)];
     this.#reporters.clear();

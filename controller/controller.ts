@@ -93,15 +93,14 @@ export interface Controller {
   /** Resolves when the cluster has been read for the first time. */
   readonly ready: Promise<void>;
   leads(): boolean;
-  /** Undefined unless it leads and its copy of the cluster is live. */
+  /** Returns the lead; undefined unless this controller leads and its copy of the cluster is live. */
   lead(): Lead | undefined;
-  /** Name of the leader, as last read from the store. */
   leader(): string | undefined;
-  /** Why this controller is not ready, as text; undefined if it is. */
+  /** Returns why this controller is not ready, as text; undefined if it is. */
   unready(): string | undefined;
-  /** Whether `tables` has all records of a store that answers and is trusted. */
+  /** Checks whether `tables` has all records of a store that answers and is trusted. */
   knowsCluster(): boolean;
-  /** Those of the images that the cluster needs; undefined if that is unknown now. */
+  /** Returns those of the images that the cluster needs; undefined if that is unknown now. */
   neededImages(images: readonly string[]): string[] | undefined;
   /** Resolves when no pass is running or due. */
   idle(): Promise<void>;
@@ -297,7 +296,7 @@ class ClusterController implements Controller {
     return needed && images.filter((image) => needed.has(fullReference(image)));
   }
 
-  /** For decisions outside a pass: the last pass may have seen another store. */
+  /** Checks the store again, for decisions outside a pass: the last pass may have seen another store. */
   knowsCluster(): boolean {
     return this.#mirror.state() === 'live' && this.#trustsStore() && this.#view.isComplete;
   }
@@ -320,7 +319,7 @@ class ClusterController implements Controller {
     await this.#keepIdentity();
   }
 
-  /** A failure is harmless now: only the next process misses the saved identity. */
+  /** Saves the identity of the store. A failure is only logged: only the next process misses it. */
   async #keepIdentity(everyRevisions?: number): Promise<void> {
     try {
       await this.#identity.save(everyRevisions);
@@ -352,7 +351,7 @@ class ClusterController implements Controller {
     if (isUnsupported) await election?.close();
   }
 
-  /** Whether this controller trusts the store. Reports each change. */
+  /** Checks whether this controller trusts the store. Reports each change. */
   #trustsStore(): boolean {
     const { log, clock } = this.#ports;
     const { clusterId } = this.#config;

@@ -26,7 +26,7 @@ export interface CopyPorts extends Pick<ApplyPorts, 'store' | 'clock' | 'log' | 
 /** An audit record stays for good, so it counts as much as hundreds of copies. */
 const auditedBytes = 262_144;
 
-/** `all`: the reports of every node, not only those with changes. Returns whether everything was written. */
+/** Copies the reports with changes, or with `all` those of every node. Returns whether everything was written. */
 export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean): Promise<boolean> {
   const { addresses, clock, copied, events, log, view, current, onOutcome } = ports;
   const nowMs = clock.monotonic();

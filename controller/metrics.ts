@@ -114,7 +114,7 @@ function watch(registry: Registry, controller: Controller): void {
   );
 }
 
-/** An invalid record still shows that the agent holds its lease. */
+/** Checks whether a node has a liveness record. An invalid one still shows that the agent holds its lease. */
 function hasLiveness({ clusterId, liveness, invalid }: ClusterTables, node: string): boolean {
   return liveness.has(node) || invalid.has(keyOf(clusterId, 'liveness', node));
 }

@@ -32,7 +32,7 @@ export interface InboundCount extends CallCount {
   accepting: boolean;
 }
 
-/** The sum over several processes that serve the same instances. */
+/** Returns the sum over several processes that serve the same instances. */
 export function countedTogether(all: readonly (InboundCount | undefined)[]): InboundCount | undefined {
   const found = all.filter((one) => one !== undefined);
   if (found.length === 0) return undefined;
@@ -44,14 +44,14 @@ type Later<T> = T | Promise<T>;
 
 export interface AdminAnswers {
   services(): Later<ServedService[]>;
-  /** Undefined if the service or instance does not exist. */
+  /** Counts the inbound connections; undefined if the service or instance does not exist. */
   connections(service: string, instance: string | undefined): Later<InboundCount | undefined>;
   live(service: string): Later<ConnectionView[]>;
   endpoints(service: string): Later<EndpointsView>;
   policies(service: string): Later<PoliciesView>;
   /** Handshakes refused since the last call, grouped and counted. */
   takeRefusals(): Later<Refusal[]>;
-  /** Which services called those of this node within a day. */
+  /** Returns the services that called those of this node within a day. */
   seenCalls(): Later<CallView[]>;
   reload(): Promise<ServedService[]>;
 }

@@ -97,7 +97,7 @@ export class MeshAgent implements Serving {
     this.#names = options.names && new Names(options.names, options);
   }
 
-  /** Throws PhotonError `invalid_config` if the configuration path is unreadable. */
+  /** Starts serving. Throws PhotonError `invalid_config` if the configuration path is unreadable. */
   async start(): Promise<void> {
     const { config, clock, log, settings, lookMs, metrics } = this.#options;
     if (settings.forceDisabled) {
@@ -130,7 +130,7 @@ export class MeshAgent implements Serving {
     return this.services();
   }
 
-  /** Empty until names are answered: the agent of the node then starts the first container of a service. */
+  /** Lists the served services. It is empty until names are answered: the node's agent then starts the first container of a service. */
   services(): ServedService[] {
     if (!this.#started) return [];
     const names = new Set([...this.#services.keys(), ...this.#problems.keys()]);
@@ -184,7 +184,7 @@ export class MeshAgent implements Serving {
     return { service, exists: found?.exists ?? false, endpoints, ways };
   }
 
-  /** The policies of a service, or all for `*`. */
+  /** Returns the policies of a service, or all for `*`. */
   policies(service: string): PoliciesView {
     const concerns = (...named: string[]): boolean => service === anyService || named.includes(service) || named.includes(anyService);
     const policies = [...this.#ready.values()].flatMap(({ discovery }) => discovery.policies());
@@ -204,7 +204,7 @@ export class MeshAgent implements Serving {
     return this.#recentCalls.all(this.#options.clock.now());
   }
 
-  /** Why part of the work is not done, or undefined. */
+  /** Returns why part of the work is not done, or undefined. */
   unready(): string | undefined {
     if (this.#stopped) return 'stopping';
     if (!this.#started) return 'starting';
@@ -219,7 +219,7 @@ export class MeshAgent implements Serving {
     return found.length === 0 ? undefined : found.join('\n');
   }
 
-  /** Maximum age of policies and revocations. */
+  /** Returns the maximum age of policies and revocations. */
   #staleMs(): number {
     return Math.max(0, ...[...this.#ready.values()].map(({ discovery }) => discovery.staleMs() ?? 0));
   }
@@ -232,7 +232,7 @@ export class MeshAgent implements Serving {
     await this.#reloadQuietly();
   }
 
-  /** Whether this process serves as well as the process that it replaces. Resolves when its configuration is in effect. */
+  /** Checks whether this process serves as well as the process that it replaces. Resolves when its configuration is in effect. */
   async hasBegun(): Promise<boolean> {
     await this.#began.promise;
     return [...this.#ready.values()].every(({ discovery }) => discovery.isKnown);
@@ -344,7 +344,7 @@ export class MeshAgent implements Serving {
     return service;
   }
 
-  /** Before this process shares the ports, as it would refuse callers that the previous one serves. Throws PhotonError. */
+  /** Waits for a service's records before sharing its ports, or it would refuse callers of the previous process. Throws PhotonError. */
   async #waitForRecords(discovery: Discovery, service: string): Promise<void> {
     const found = await discovery.targetKnown(service, takeOverMs);
     if (!found?.known || !discovery.isKnown)
@@ -412,7 +412,7 @@ export class MeshAgent implements Serving {
     return addresses;
   }
 
-  /** The identity of any service that uses this store: to the store, all sidecars are one user. */
+  /** Returns the identity of any service that uses this store: to the store, all sidecars are one user. */
   #storeIdentity(cluster: string): StoreIdentity | undefined {
     for (const { config, identity } of this.#services.values())
       if (identity && clusterKey(config.cluster) === cluster && identity.notAfter > this.#options.clock.now()) return identity.pem;
@@ -440,7 +440,7 @@ function inPlace(before: ServiceConfig, after: ServiceConfig): boolean {
   return before.protocol === after.protocol && clusterKey(before.cluster) === clusterKey(after.cluster);
 }
 
-/** Without the endpoints, as a store that has moved is still the same. */
+/** Returns the key of a cluster's settings, without the endpoints: a store that has moved is still the same. */
 function clusterKey({ chainfire_endpoint: _endpoints, ...cluster }: ClusterConfig): string {
   return JSON.stringify(cluster, Object.keys(cluster).sort());
 }

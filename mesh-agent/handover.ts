@@ -14,16 +14,16 @@ import { type Listening, workerVariable } from '#mesh-agent/io/listen.ts';
 /** The serving part of the program: one process or several. */
 export interface Serving extends AdminAnswers {
   start(): void | Promise<void>;
-  /** Why part of the work is not done, or undefined. */
+  /** Returns why part of the work is not done, or undefined. */
   unready(): string | undefined | Promise<string | undefined>;
-  /** Whether it serves as well as the previous process. Resolves when its configuration is in effect. */
+  /** Checks whether it serves as well as the previous process. Resolves when its configuration is in effect. */
   hasBegun(): Promise<boolean>;
   /** Ignores configuration changes while the next process starts. */
   hold(isHeld: boolean): Promise<void>;
   /** Leaves new connections to the next process. Open ones close within this time; resolves when the last one has closed. */
   leave(withinMs: number): Promise<void>;
   stop(): Promise<void>;
-  /** The listening socket of this process, or of the worker with this number. */
+  /** Returns the listening socket of this process, or of the worker with this number. */
   listeningAt(where: string, worker: number): Listening | Promise<Listening>;
 }
 
@@ -43,7 +43,7 @@ async function askPrevious<T>(question: string, ...args: unknown[]): Promise<T |
   return (await previous?.ask(question, ...args))?.answer as T | undefined;
 }
 
-/** The listening socket of the previous process, or of its worker with this number. */
+/** Returns the listening socket of the previous process, or of its worker with this number. */
 export function listeningBefore(where: string, worker = 0): Promise<Listening> {
   return askPrevious('listeningAt', where, worker);
 }
@@ -67,7 +67,7 @@ export class Handover implements AdminAnswers {
     return this.#replaced.promise;
   }
 
-  /** Whether another process takes over, if it starts within this time. After each one that fails, waits as long for the next. */
+  /** Returns whether another process takes over, if it starts within this time. After each one that fails, waits as long for the next. */
   async isReplacedSoon(withinMs: number): Promise<boolean> {
     for (;;) {
       await Promise.race([this.#asked.promise, this.#clock.sleep(withinMs)]);
@@ -165,7 +165,7 @@ export class Handover implements AdminAnswers {
   }
 }
 
-/** Services and instances that only the previous process serves: an older program may not understand a newer configuration. */
+/** Lists the services and instances that only the previous process serves: an older program may not understand a newer configuration. */
 function missingIn(next: readonly ServedService[], previous: readonly ServedService[]): string[] {
   const served = new Map(next.filter((one) => one.config_digest !== '').map((one) => [one.service, one.instances]));
   return previous.flatMap(({ service, config_digest, instances }) => {

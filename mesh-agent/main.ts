@@ -94,7 +94,7 @@ await runMain({
   },
 });
 
-/** Undefined if only help or the version was requested. Throws PhotonError `invalid_argument`. */
+/** Parses the command line; undefined if it only asks for help or the version. Throws PhotonError `invalid_argument`. */
 function readSettings(args: string[]): Settings | undefined {
   const text = { type: 'string' } as const;
   const options = {
@@ -196,7 +196,7 @@ async function serve(settings: Settings, signal: AbortSignal): Promise<void> {
   await status.close();
 }
 
-/** Throws PhotonError if the previous process knows more, as the store is unreachable: then that one continues. */
+/** Takes over from the previous process. Throws PhotonError if that knows more, as the store is unreachable: then it continues. */
 async function takeOver(serving: Serving, succession: Handover, show: () => Promise<StatusServers>): Promise<StatusServers> {
   if (!(await serving.hasBegun())) throw new PhotonError('store_unreachable', 'policies are not loaded from the store yet');
   const status = await show();
@@ -213,7 +213,7 @@ async function leave(serving: Serving, status: StatusServers, withinMs: number, 
   await Promise.race([serving.leave(withinMs), systemClock.sleep(withinMs)]);
 }
 
-/** The node's agent reads the new title, and starts another sidecar. */
+/** Asks to be replaced, and returns whether it was: the node's agent reads the new title, and starts another sidecar. */
 function isReplaced(succession: Handover): Promise<boolean> {
   process.title = leaving;
   return succession.isReplacedSoon(agentMs);
@@ -280,7 +280,7 @@ function aborted(signal: AbortSignal): Promise<void> {
   });
 }
 
-/** Loaded only if there is a service, as the etcd client uses most of this process's memory. */
+/** Opens the store. The etcd client is loaded only if there is a service, as it uses most of this process's memory. */
 async function openStore(
   cluster: ClusterConfig,
   follow: Required<Pick<StoreOptions, 'identity' | 'currentEndpoints'>>,

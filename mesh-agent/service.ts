@@ -137,12 +137,12 @@ export class MeshService {
     return this.#identity?.fingerprintSha256 ?? '';
   }
 
-  /** Instances that can be called: their own ports and their apps' upstream ports are open, and policies and record are known. */
+  /** Lists the instances that can be called: their ports and their apps' upstream ports are open, and policies and record are known. */
   get accepting(): string[] {
     return this.#ports.discovery.isKnown && !this.lacksRecord && (this.#identity || !this.#config.identity) ? this.#accepting : [];
   }
 
-  /** Whether the policies are loaded, but the service's own record is not: until then, it refuses callers without mTLS. */
+  /** Checks whether the policies are loaded, but the service's own record is not: until then, it refuses callers without mTLS. */
   get lacksRecord(): boolean {
     const { discovery } = this.#ports;
     return discovery.isKnown && discovery.target(this.#config.name)?.known === false;
@@ -153,7 +153,7 @@ export class MeshService {
     return [...(this.#identityProblem === undefined ? [] : [this.#identityProblem]), ...ports];
   }
 
-  /** Listen addresses that another process uses, and whose callers reach that process. */
+  /** Lists the listen addresses that another process uses, and whose callers reach that process. */
   taken(): string[] {
     return [...this.#portProblems.values()].flatMap(({ taken }) => taken ?? []);
   }
@@ -162,12 +162,11 @@ export class MeshService {
     return this.#streams.closed(this.#config.streams);
   }
 
-  /** The inbound ports of an instance, or of all instances. */
+  /** Returns the inbound ports of an instance, or of all instances. */
   inboundOf(instance: string | undefined): Inbound[] {
     return [...this.#inbound.values()].filter(({ instanceId }) => instance === undefined || instanceId === instance);
   }
 
-  /** All open connections, in both directions. */
   connections(): ConnectionView[] {
     const { name } = this.#config;
     const inbound = [...this.#inbound.values()].flatMap((one) => one.connections());
@@ -187,7 +186,7 @@ export class MeshService {
     return this.#calls.ways(target);
   }
 
-  /** How calls from and to this service are secured. */
+  /** Returns how calls from and to this service are secured. */
   pairs(): PairView[] {
     const query = this.#policyQuery();
     const inbound = [anyService, ...namedSources(query, () => true)].map((source): PairView => {
@@ -222,7 +221,7 @@ export class MeshService {
     this.#recheck();
   }
 
-  /** Whether the app may open another connection; if so, counts it. */
+  /** Checks whether the app may open another connection; if so, counts it. */
   admits(socket: Duplex): boolean {
     return this.#client.connect(socket);
   }
@@ -253,7 +252,7 @@ export class MeshService {
     return this.#outbound.upstream(socket, { service, isChecked: true });
   }
 
-  /** The same for the datagrams of a UDP client. */
+  /** Carries the datagrams of a UDP client to a service. */
   carry(stream: Duplex, service: string): Promise<void> {
     return this.#outbound.carry(stream, service);
   }
@@ -288,7 +287,7 @@ export class MeshService {
     return true;
   }
 
-  /** Undefined if the files have not changed since the last check, as loading a certificate leaks native memory. */
+  /** Reads the identity; undefined if its files have not changed since the last check, as loading a certificate leaks native memory. */
   async #readIdentity(files: IdentityFiles): Promise<IdentityText | undefined> {
     const checked = this.#checkedIdentity;
     // After a read error, the same files are checked again.
@@ -356,7 +355,6 @@ export class MeshService {
     return { ...admits(query, caller), access };
   }
 
-  /** The policies that decide about callers. */
   #policyQuery(): Omit<PolicyQuery, 'source'> {
     const { discovery, settings } = this.#ports;
     const { name, cluster, mode } = this.#config;

@@ -113,7 +113,7 @@ export class Workers implements Serving {
     return problems.size === 0 ? undefined : [...problems].join('\n');
   }
 
-  /** The sum of all processes, in the Prometheus format. */
+  /** Returns the sum of all processes, in the Prometheus format. */
   async metrics(): Promise<string> {
     return AggregatorRegistry.aggregate(await this.#ask<object[]>('metrics')).metrics();
   }
@@ -132,7 +132,7 @@ export class Workers implements Serving {
     await this.#ask('leave', withinMs);
   }
 
-  /** The admin socket and the health port belong to this process itself. */
+  /** Returns the listening socket of a worker, or of this process itself, which has the admin socket and the health port. */
   async listeningAt(where: string, worker: number): Promise<Listening> {
     return listeningAt(where) ?? ((await this.#running.get(worker)?.line.ask('listeningAt', where))?.answer as Listening);
   }
@@ -168,8 +168,8 @@ export class Workers implements Serving {
   }
 
   /**
-   * The listening socket of another worker. A restarted one could not always open its own: sockets share a port only with those of the same
-   * user, and the existing ones may be from a sidecar that ran as root.
+   * Returns the listening socket of another worker. A restarted one could not always open its own: sockets share a port only with those of
+   * the same user, and the existing ones may be from a sidecar that ran as root.
    */
   async #listeningBeside(where: string): Promise<Listening> {
     for (const { line } of this.#running.values()) {
@@ -179,14 +179,14 @@ export class Workers implements Serving {
     return undefined;
   }
 
-  /** The answers of all running processes that can answer. */
+  /** Returns the answers of all running processes that can answer. */
   async #ask<T>(question: string, ...args: unknown[]): Promise<T[]> {
     const answers = await Promise.all([...this.#running.values()].map(({ line }) => line.ask(question, ...args)));
     return answers.flatMap((one) => (one ? [one.answer as T] : []));
   }
 }
 
-/** A configuration, certificate or instance is in effect once every process has it. */
+/** Returns what all processes serve: a configuration, certificate or instance is in effect once every process has it. */
 function servedByAll(all: readonly ServedService[][]): ServedService[] {
   const names = new Set(all.flatMap((services) => services.map(({ service }) => service)));
   return [...names]

@@ -17,9 +17,9 @@ export interface LogRequest {
 
 /** The output of a node's instances. */
 export interface LogSource {
-  /** Undefined if there is none. It ends when the signal fires. */
+  /** Returns the requested output, which ends when the signal fires; undefined if there is none. */
   read(asked: LogRequest, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
-  /** Instances that are gone, with this name or of the service with this name. */
+  /** Lists the deleted instances with this name, or of the service with this name. */
   gone(name: string): Promise<GoneInstance[]>;
 }
 
@@ -89,7 +89,7 @@ function matches(item: LogItem, grep: string | undefined): boolean {
   return grep === undefined || !('text' in item) || item.text.includes(grep);
 }
 
-/** The position before the last `tail` lines with this text; undefined if there are fewer. */
+/** Returns the position before the last `tail` lines with this text; undefined if there are fewer. */
 async function positionBefore(found: AsyncGenerator<LogItem[]>, grep: string, tail: number): Promise<string | undefined> {
   const before: (string | undefined)[] = [];
   let last: LogLine | undefined;

@@ -31,7 +31,7 @@ export class PeopleAccess {
     this.#options = options;
   }
 
-  /** Throws `store_timeout` if the policies are unknown. */
+  /** Waits until the policies are known. Throws `store_timeout` if they stay unknown. */
   async ready(): Promise<void> {
     const { ready } = (this.#mirror ??= this.#follow());
     await new Promise<void>((resolve, reject) => {
@@ -41,7 +41,7 @@ export class PeopleAccess {
     if (!this.#meta) throw new PhotonError('invalid_record', 'the policies of the cluster are unknown: its record is missing or invalid');
   }
 
-  /** Why people may not reach a service; undefined if they may. Call `ready` before. */
+  /** Returns why people may not reach a service; undefined if they may. Call `ready` before. */
   refusal(service: string): string | undefined {
     if (!this.#meta) return undefined;
     const { environment } = this.#meta;

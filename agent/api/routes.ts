@@ -38,7 +38,7 @@ export interface RouteOptions extends ArchiveSink, ImageSource, MachineSource, U
 
 type Answer<A> = (client: ClientCertificate, asked: A, request: IncomingMessage, response: ServerResponse) => Promise<void>;
 
-/** Without it, fastify would load its compilers. */
+/** Replaces fastify's schema compilers, so that it does not load them. */
 const withoutSchemas = (): never => {
   throw new Error('the routes of the agent have no schemas');
 };

@@ -29,7 +29,7 @@ export interface AgentApi {
   port: number;
   /** A part of the agent. It has no `close`, as tunnels end with the API. */
   tunnels: { follow(pass: Pick<PassResult, 'work'>): void };
-  /** From now on, the receiver answers the agents of other nodes. */
+  /** Connects the API to the node's orders. From now on, the receiver answers the agents of other nodes. */
   useOrders(tools: OrderTools, receiver: Pick<Receiver, 'answer'>): void;
   close(): Promise<void>;
 }
@@ -38,7 +38,7 @@ const timeoutMs = 10_000;
 const most = 256;
 const renewEveryMs = 60_000;
 
-/** If the port is in use, the kernel chooses another one: clients find it in the node's record. */
+/** Starts the agent's API. If the port is in use, the kernel chooses another one: clients find it in the node's record. */
 export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> {
   const { clock, listen, log } = options;
   const gate = new ClientGate(options);

@@ -46,7 +46,7 @@ export class NodeLogs implements LogSource {
     return own.map((id) => ({ service: ownPrograms, instance_id: id, ended_at: timestamp(this.#clock.now()) }));
   }
 
-  /** Call before the container or the process is removed. Never rejects. */
+  /** Archives the output of an instance. Call before the container or the process is removed. Never rejects. */
   keep(service: string, instanceId: string): Promise<void> {
     return this.#archive.keep(service, instanceId, (query, signal) => this.#readCurrent({ service, instanceId, query }, signal));
   }

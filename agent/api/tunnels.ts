@@ -39,7 +39,6 @@ export class Tunnels {
     this.#access = new PeopleAccess({ ...options, onChange: () => this.#resetRefused() });
   }
 
-  /** Call this with the current instances of the node. */
   follow(instances: readonly LocalInstance[]): void {
     this.#instances = instances;
   }
@@ -76,7 +75,7 @@ export class Tunnels {
     }
   }
 
-  /** Throws `not_found`, and `api_unreachable` if the instances are unknown. */
+  /** Returns where a tunnel leads. Throws `not_found`, and `api_unreachable` if the instances are unknown. */
   #targetOf({ instanceId, port, service }: TunnelRequest): TunnelTarget {
     if (!this.#instances) throw new PhotonError('api_unreachable', 'the agent has just started, and does not know its instances yet');
     const found = this.#instances.find(({ assignment: one }) => one.service === service && one.instance_id === instanceId);
@@ -96,7 +95,7 @@ export class Tunnels {
   }
 }
 
-/** Throws `not_found`: another instance may accept the connection. */
+/** Waits until the socket is connected. Throws `not_found`: another instance may accept the connection. */
 async function connected(app: Socket, what: string): Promise<void> {
   const inTime = systemClock.deadline(connectMs, () => app.destroy(timeoutError(connectMs)));
   try {

@@ -13,7 +13,7 @@ export interface UsageSource {
   policy: () => NodePolicy;
 }
 
-/** With `service`, sends its history instead. */
+/** Sends the current usage, or the history of `service` if that is given. */
 export function answerUsage(source: UsageSource, response: ServerResponse, service?: string): Promise<void> {
   const { usage } = source;
   return answerLines(source, response, async () => [

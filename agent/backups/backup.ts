@@ -50,7 +50,7 @@ export async function backUp(context: BackupContext, run: OrderRun): Promise<Pro
   return { ...(step === undefined ? await finish(at) : step === 'final' && (await resultOf(at)).progress), total_bytes: bytes };
 }
 
-/** A single file of the machine has no directory of its own that a restore could replace. */
+/** Returns the volumes that are not single files of the machine: those have no directory of their own that a restore could replace. */
 export async function directoriesAmong(volumes: readonly OrderVolume[]): Promise<OrderVolume[]> {
   const isFile = async (source: string) => source.startsWith('/') && (await lstat(source).catch(() => undefined))?.isFile();
   const files = await Promise.all(volumes.map(({ source }) => isFile(source)));
@@ -92,7 +92,7 @@ async function hook(at: Attempt, name: string, command: string[], signal?: Abort
   }
 }
 
-/** During a stop, the container has no network. `unneeded`: a volume that it does not get. */
+/** Returns the container for a dump or hook. During a stop, it has no network. `unneeded`: a volume that it does not get. */
 async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unneeded?: string): Promise<UnitSpec> {
   const { app } = session;
   const { described: whole, spec } = await session.container();
@@ -150,7 +150,7 @@ async function trackSqlite(at: Attempt): Promise<{ found: Databases; tracked: Ad
   return { found, tracked: { tags: [...found.broken, ...found.sqlite].slice(0, mostSqliteTags).map(tagOf) } };
 }
 
-/** Such a copy is better than no backup. */
+/** Warns that the backup copies changing files instead of a dump, which is better than no backup. */
 function withoutDump({ run, warnings }: Attempt, why: string): Addition {
   run.signal.throwIfAborted();
   warnings.push(`it is a copy of changing files, which may not open: ${why}. Set backup.stop: true, or backup.dump`);
@@ -161,7 +161,7 @@ function shownOf({ copies }: Attempt, volume: OrderVolume): Shown {
   return { path: snapshotPathOf(volume.source), open: (use) => copies.withDirectory(volume, use) };
 }
 
-/** The snapshot keeps the originals too, for their owners and attributes. restic stores most of their blocks once. */
+/** Adds copies of SQLite files. The snapshot keeps the originals too, for owners and attributes; restic stores most blocks once. */
 async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addition> {
   const { clock, run, scratch, session, warnings } = at;
   if (files.length === 0) return {};
@@ -256,7 +256,7 @@ function writeDump({ clock, run, session, warnings }: Attempt, spec: UnitSpec, w
   });
 }
 
-/** The volumes of an order that exist. One may be missing only if no app has started with it, and no snapshot has it. */
+/** Returns the volumes of an order that exist. One may be missing only if no app has started with it, and no snapshot has it. */
 export async function volumesToSave(
   { copies, marks, unitOf }: Pick<BackupContext, 'copies' | 'marks' | 'unitOf'>,
   { app, node_id: node, volumes }: VolumeOrder,
@@ -301,7 +301,7 @@ async function resultOf({ run, session }: Attempt) {
   return { all, own, progress: { snapshot: savedOf(own), snapshots: all.filter(isFinished).slice(0, mostListed).map(savedOf) } };
 }
 
-/** The backup has succeeded, also if the target refuses to delete. */
+/** Deletes old snapshots and returns the result. The backup has succeeded even if the target refuses to delete. */
 async function finish(at: Attempt): Promise<Progress> {
   const { all, own, progress } = await resultOf(at);
   const { forget = [], volumes } = at.run.order;

@@ -42,7 +42,7 @@ function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]
 /** Failures of the node, which any backup would meet. */
 const ofNode: readonly ErrorCode[] = ['api_denied', 'disk_full', 'engine_failed', 'image_missing', 'policy_refused', 'timeout'];
 
-/** Before it throws, it reports whether the backup may be the cause. */
+/** Verifies a backup. Before it throws, it reports whether the backup may be the cause. */
 export async function verify(context: BackupContext, run: OrderRun): Promise<Progress> {
   try {
     return await checkBackup(context, run);
@@ -84,7 +84,7 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
   return { ...result, opened: isConsistent && failures.length === 0 && (isLoaded || hasOnlySqlite) };
 }
 
-/** `files`: those of SQLite, by the paths at which they are shown. `known`: the tags of their snapshot. */
+/** Finds the databases in restored volumes. `files`: those of SQLite, by their shown paths. `known`: the tags of their snapshot. */
 async function databasesIn(shown: readonly Shown[], signal: AbortSignal, known = new Set<string>()) {
   const pathOf = ({ below, source }: SqliteFile): string => source + below;
   const found = await findDatabases(
@@ -113,7 +113,7 @@ async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Prom
   return new Set(originals);
 }
 
-/** The step `prepare`. */
+/** Runs the step `prepare`: fills scratch directories from the snapshot. */
 export async function prepareRestore(context: BackupContext, run: OrderRun): Promise<Progress> {
   const { copies, marks, pullImage } = context;
   const session = await Session.open(context, run, 'read');
@@ -157,7 +157,7 @@ export async function checkReplaceable(
   await copies.withDirectory(volume, (copy) => checkMovable(volume, copy));
 }
 
-/** The step `commit` has no way back. */
+/** Throws unless a restore can rename the directory, because the step `commit` has no way back. */
 async function checkMovable({ source }: OrderVolume, { held, real }: OpenCopy): Promise<void> {
   if (!source.startsWith('/')) return;
   const [own, parent, entry] = await Promise.all([stat(held), stat(dirname(real)), lstat(source)]);
@@ -228,7 +228,7 @@ async function chosen({ app, isAppendOnly, restic }: Session, { order: { at, nod
 /** `path`: where the snapshot has the volume, if it does. `beside`: the outermost directory of the restore that contains it. */
 type Filled = { volume: OrderVolume; path: string; beside?: OrderVolume | undefined };
 
-/** `result.problem` names the databases that have not loaded, if others have. `shown`: the filled volumes. */
+/** Fills scratch directories from a snapshot. `result.problem`: the databases that failed to load, if others did. `shown`: the volumes. */
 async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: Session, snapshot: Snapshot, volumes: Filled[]) {
   const { app, restic } = session;
   const hasDump = snapshot.paths.includes(dumpPath);
@@ -286,7 +286,7 @@ async function keep(file: string, { held }: OpenCopy): Promise<void> {
   await chmod(`${held}/${unloadedDump}`, 0o600);
 }
 
-/** The step `commit`. A scratch directory that is missing has taken its place already. */
+/** Runs the step `commit`: moves each scratch directory to the place of its volume. A missing one has been moved already. */
 export async function commitRestore(context: BackupContext, run: OrderRun): Promise<undefined> {
   const { clock, copies, marks } = context;
   const { order_id: order, volumes } = run.order;

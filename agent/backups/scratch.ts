@@ -18,7 +18,7 @@ const pattern = /(^|\/\.)photoncloud-scratch-[0-9a-f]{16}\.slot-0$/;
 const mostReserveBytes = 1_073_741_824;
 const checkSpaceEveryMs = 50;
 
-/** A named volume, or a directory beside a path of the machine. */
+/** Returns the name of a scratch directory: a named volume, or a directory beside a path of the machine. */
 export function scratchOf(orderId: string, source: string, beside = source): string {
   const name = `photoncloud-scratch-${sha256Hex(`${orderId} ${source}`).slice(0, 16)}.slot-0`;
   return source.startsWith('/') ? normalizePath(`${dirname(beside)}/.${name}`) : name;

@@ -74,7 +74,7 @@ export const tags = {
   database: (kind: DatabaseKind): string => `database=${kind}`,
 } as const;
 
-/** The content is that which a restore uses, so a dump without a load does not count. */
+/** Converts a snapshot for the report. Its content is what a restore uses, so a dump without a load does not count. */
 export function savedOf({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
   const ofFiles = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
   return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : ofFiles };
@@ -142,7 +142,7 @@ export class Session {
     return this.#withTarget(withAll, !isReadOnly);
   }
 
-  /** A directory as a target is within the node's policy and needs its mount, like the path of a service. */
+  /** Calls `use` with the target's directory, if any. Like the path of a service, it must be within the node's policy and mounted. */
   async #withTarget<T>(use: (target: OpenVolume[]) => Promise<T>, isReadOnly: boolean): Promise<T> {
     const { path: below, storage, target } = this.#repository;
     if (storage.type !== 'directory') return use([]);
@@ -163,7 +163,7 @@ export class Session {
       });
   }
 
-  /** The app's container, after its image is pulled and its secrets are written. Throws `policy_refused`. */
+  /** Returns the app's container, after its image is pulled and its secrets are written. Throws `policy_refused`. */
   container(): Promise<{ spec: UnitSpec; described: Described }> {
     return (this.#container ??= this.#prepare());
   }

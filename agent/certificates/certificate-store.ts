@@ -60,7 +60,7 @@ export class Certificates {
     this.#place = place;
   }
 
-  /** The newest certificate; undefined if none is complete. */
+  /** Returns the newest certificate; undefined if none is complete. */
   current(): CertificateView | undefined {
     if (!this.#current) return undefined;
     const { fingerprint, notBefore, notAfter, issuer } = this.#current;
@@ -186,7 +186,7 @@ export class Certificates {
     return found;
   }
 
-  /** Undefined if certificate and key do not match, as after a crash or a manual change. A new certificate is then requested. */
+  /** Parses a certificate; undefined if it does not match its key, as after a crash or a manual change. A new one is then requested. */
   #parse(fingerprint: string, { cert, key }: Pair): StoredCertificate | undefined {
     try {
       if (fingerprintSha256(cert) !== fingerprint || this.#problemOf(cert, readPrivateKey(key)) !== undefined) return undefined;
@@ -209,7 +209,7 @@ function isNewer(one: StoredCertificate, other: StoredCertificate): boolean {
   return one.notBefore > other.notBefore || (one.notBefore === other.notBefore && one.notAfter > other.notAfter);
 }
 
-/** The leaf first, then its issuers, each once. */
+/** Joins a certificate and its chain: the leaf first, then its issuers, each once. */
 function chainOf(certPem: string, chainPem: string): string {
   const leaf = certPem.trim();
   const rest = chainPem.trim().startsWith(leaf) ? chainPem.trim().slice(leaf.length).trim() : chainPem.trim();

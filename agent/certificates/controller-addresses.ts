@@ -11,13 +11,13 @@ import { controllersToAsk, signingApis } from '#plan/certificates/controller-ord
 import { type Mirror, type MirrorPorts, openMirror } from '#store/mirror.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 
-/** Undefined if the text is not a list of addresses. */
+/** Parses a JSON list of addresses; undefined for any other text. */
 function parseApis(text: string): string[] | undefined {
   const value = asJson(text);
   return Array.isArray(value) && value.every((one) => typeof one === 'string') ? value : undefined;
 }
 
-/** The known controllers, for a program that runs without the agent. */
+/** Returns the known controllers, for a program that runs without the agent. */
 export async function readControllers({ controller, data_dir }: AgentConfig, files: Files): Promise<string[]> {
   const text = await files.read(pathsOf(data_dir).controllers);
   let living: string[] = [];
@@ -52,12 +52,12 @@ export class KnownControllers {
     return new KnownControllers(config, files, log, living ?? []);
   }
 
-  /** In the order in which to ask them. */
+  /** Returns the addresses of the controllers, in the order in which to ask them. */
   apis(): string[] {
     return controllersToAsk({ configured: this.#configured, living: this.#living, answered: this.#answered });
   }
 
-  /** `living`: the running controllers in that controller's answer. */
+  /** Notes that this controller has answered. `living`: the running controllers in its answer. */
   answered(api: string, living: readonly string[]): void {
     this.#answered = api;
     this.#learn(living);

@@ -13,7 +13,7 @@ import { type AgentConfig, defaultConfigFile, pathsOf } from '#agent/config/conf
 import { readControllers } from './controller-addresses.ts';
 import { TrustBundle } from './trust-bundle.ts';
 
-/** The certificates of the configured node. `bundle`: for callers that share it. */
+/** Opens the certificates of the configured node. `bundle`: for callers that share it. */
 export function nodeCertificates(
   { data_dir, cluster, node }: AgentConfig,
   files: Files,
@@ -24,10 +24,10 @@ export function nodeCertificates(
   return new Certificates({ files, clock, directory: pathsOf(data_dir).identity, bundle, identity });
 }
 
-/** A file beside a certificate that has not expired, but that controllers refuse. */
+/** Returns the path of the file that marks a certificate that has not expired, but that controllers refuse. */
 const markOf = ({ certFile }: CertificateView): string => `${dirname(certFile)}/refused`;
 
-/** Whether this machine has joined. `invalid`: it has, but its certificate has expired or is known to be refused. */
+/** Checks whether this machine has joined. `invalid`: it has, but its certificate has expired or is known to be refused. */
 export async function hasJoined(config: AgentConfig, files: Files, clock: Clock): Promise<boolean | 'invalid'> {
   const certificates = nodeCertificates(config, files, clock);
   await certificates.scan();
@@ -98,12 +98,12 @@ export class NodeIdentity {
     this.#certificates = nodeCertificates(options.config, options.files, options.clock, options.bundle);
   }
 
-  /** The certificate as of the last read. */
+  /** Returns the certificate as of the last read. */
   current(): CertificateView | undefined {
     return this.#certificates.current();
   }
 
-  /** The certificate as of the last read. Reads the disk again if `fresh`, or if the node needs a new certificate. */
+  /** Returns the certificate as of the last read. Reads the disk again if `fresh`, or if the node needs a new certificate. */
   async view(fresh: boolean, check: CertificateCheck): Promise<IdentityView> {
     const { config, files, clock, log } = this.#options;
     if (fresh || this.#lastProblem !== undefined || this.current()?.state !== 'good')

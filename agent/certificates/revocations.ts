@@ -43,7 +43,7 @@ export class Revocations implements Part {
     this.#mirror.onChange((change) => retryOnce('record', () => this.#take(change)));
   }
 
-  /** Undefined if never received. */
+  /** Returns the cluster's certificate authorities; undefined if they were never received. */
   authorities(): CertificateAuthorities | undefined {
     return this.#authorities;
   }
@@ -61,7 +61,7 @@ export class Revocations implements Part {
     return { ...certificate, revoked: revokedView(record, { seenMs, together, chance: jitterOf(fingerprint) }) };
   }
 
-  /** Services that get no more certificates on this node, with the reason. */
+  /** Returns the services that get no more certificates on this node, with the reason. */
   barred(): Map<string, string> {
     const barred = new Map<string, string>();
     for (const { record } of this.#known.values()) {

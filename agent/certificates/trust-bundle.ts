@@ -21,7 +21,7 @@ export class TrustBundle {
     this.#copyPath = `${path}.copy`;
   }
 
-  /** PEM; undefined if there is no file. */
+  /** Reads the bundle as PEM; undefined if there is no file. */
   read(): Promise<string | undefined> {
     return this.#files.read(this.#path);
   }

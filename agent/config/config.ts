@@ -59,7 +59,7 @@ export async function readAgentConfig(file: string): Promise<AgentConfig> {
   return checked(await readConfig(file, validate), file);
 }
 
-/** Like `readAgentConfig`, for a text that will be written to `file`. */
+/** Parses and checks a configuration as `readAgentConfig` does, from a text that will be written to `file`. */
 export function parseAgentConfig(text: string, file: string): AgentConfig {
   return checked(parseConfig(text, file, validate), file);
 }

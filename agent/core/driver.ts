@@ -13,7 +13,7 @@ import type { StateFiles } from '#platform/system/state-files.ts';
 
 /** The images that people have pushed for this cluster. */
 export interface PushStore {
-  /** Their ids. Throws engine_*. */
+  /** Lists the ids of the pushed images. Throws engine_*. */
   listPushed(): Promise<string[]>;
   /** Loads an archive as `docker save` writes it, whose image has the given tag. Throws the error of the archive, and engine_*. */
   load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void>;
@@ -21,7 +21,7 @@ export interface PushStore {
 
 /** Containers that run once for an order, with `UnitSpec.order`. Their image must be on the node. All methods throw engine_*. */
 export interface OneShots {
-  /** The app's volumes with those of its image, and its whole command. */
+  /** Returns the app's volumes with those of its image, and its whole command. */
   describe(app: UnitSpec): Promise<{ volumes: UnitSpec['volumes']; command: string[] }>;
   /** Runs a container to its end, or until the signal, and removes it. Resolves with its exit code and the end of its error output. */
   run(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal): Promise<{ code: number; errors: string }>;
@@ -39,11 +39,11 @@ export interface Driver {
   /** Runs the units. Undefined if the driver is disabled, and only lets people inspect the units that it has left. */
   readonly engine: Engine | undefined;
   /**
-   * The output of an instance; undefined if the driver has no unit of it. It ends after the current output; with `follow`, when the unit is
-   * removed or the signal fires. Throws engine_*.
+   * Returns the output of an instance; undefined if the driver has no unit of it. It ends after the current output; with `follow`, when the
+   * unit is removed or the signal fires. Throws engine_*.
    */
   readLogs(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
-  /** The usage of running units of this driver, in their order. Never rejects: what can't be read is absent. */
+  /** Measures running units of this driver, in their order. Never rejects: what can't be read is absent. */
   measure(units: readonly Unit[]): Promise<Usage[]>;
   /** Prepares commands beside apps, and removes those that a previous agent has left. Called once, if the agent serves its API. */
   openDebug(policy: LocalPolicy, mayUse: MayUseImage): FindDebugTarget;
@@ -92,7 +92,7 @@ export interface DebugRun {
   input: Writable;
   /** Passes on all output with the number of its stream, and resolves at its end. */
   output(send: (stream: number, bytes: Buffer) => Promise<void>): Promise<void>;
-  /** Never rejects: the command may have ended. */
+  /** Resizes the terminal. Never rejects: the command may have ended. */
   resize(size: TerminalSize): Promise<void>;
   exitCode(): Promise<number>;
   /** Ends the command, and everything that it has started. */

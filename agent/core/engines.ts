@@ -23,12 +23,12 @@ export function enginesOf(drivers: readonly { engine: Engine | undefined }[]): E
   return Object.fromEntries(engines.map((engine) => [engine.driver, engine]));
 }
 
-/** The engines in the order of the table of drivers. */
+/** Returns the engines in the order of the table of drivers. */
 export function listEngines(engines: Engines): Engine[] {
   return driverNames.flatMap((driver) => engines[driver] ?? []);
 }
 
-/** The node's images, networks or volumes; undefined if no enabled driver has them. */
+/** Returns the node's images, networks or volumes; undefined if no enabled driver has them. */
 export function storeOf<Store extends (typeof stores)[number]>(engines: Engines, store: Store): Engine[Store] | undefined {
   return listEngines(engines).find((engine) => engine[store])?.[store];
 }

@@ -31,26 +31,26 @@ export interface MachineFacts {
   hostname: string;
   cpuMillicores: number;
   memoryBytes: number;
-  /** As it is now: devices come and go. Never rejects. */
+  /** Reads the machine's current platform: devices come and go. Never rejects. */
   platform(): Promise<Platform>;
 }
 
 /** Current addresses of the machine. They may change while an agent runs. */
 export interface MachineAddresses {
-  /** Whether the machine has this address. */
+  /** Checks whether the machine has this address. */
   has(address: string): Promise<boolean>;
   /**
-   * The machine's own address on the route to the first of these hosts that is another machine, or on the default route; undefined if there
-   * is none.
+   * Returns the machine's own address on the route to the first of these hosts that is another machine, or on the default route; undefined
+   * if there is none.
    */
   towards(hosts: readonly string[]): Promise<string | undefined>;
 }
 
 /** The user of the sidecars, who is not root. */
 export interface SidecarUser extends UserIds {
-  /** The same files, but the user can read those that are written from now on. */
+  /** Wraps `files` so that the user can read those that are written from now on. */
   shared(files: Files): Files;
-  /** Call before each start of a sidecar. Repairs the permissions of existing files, also those of a sidecar that ran as root. */
+  /** Repairs the permissions of existing files, also those of a sidecar that ran as root. Call before each start of a sidecar. */
   prepare(): Promise<void>;
 }
 
@@ -125,9 +125,9 @@ export interface AgentInterfaces extends BasePorts {
 
 /** No call rejects. */
 export interface HostChecks {
-  /** When the presented certificate expires. `none`: Caddy refused the handshake. Undefined: it did not answer. */
+  /** Returns when the presented certificate expires; `none` if Caddy refused the handshake, undefined if it did not answer. */
   expiry(listen: string, host: string): Promise<number | 'none' | undefined>;
-  /** Empty if the name does not exist; undefined if the resolver does not answer. */
+  /** Resolves a host name; empty if it does not exist, undefined if the resolver does not answer. */
   addresses(host: string): Promise<string[] | undefined>;
 }
 

@@ -3,7 +3,7 @@ import type { Lan, MachineInterface } from '#plan/ingress/node/lan.ts';
 
 /** One name at one responder. */
 export interface Announcement {
-  /** After `conflict` it stays silent. Rejects if the responder has failed. */
+  /** Returns the state of the announcement. After `conflict` it stays silent. Rejects if the responder has failed. */
   state(): Promise<'pending' | 'announced' | 'conflict'>;
   withdraw(): Promise<void>;
 }
@@ -17,7 +17,7 @@ export interface Responder {
 /** The machine's local networks. */
 export interface LocalNetwork {
   interfaces(): Promise<MachineInterface[]>;
-  /** Whether Avahi runs. */
+  /** Checks whether Avahi runs. */
   hasAvahi(): Promise<boolean>;
   open(lan: Lan, withAvahi: boolean): Promise<Responder>;
 }

@@ -19,7 +19,7 @@ export interface AgentName {
   node: string;
 }
 
-/** The line of /metrics that identifies the agent. */
+/** Returns the line of /metrics that identifies the agent. */
 export const infoLine = ({ cluster, node }: AgentName): string => `photoncloud_agent_info{cluster="${cluster}",node="${node}"} 1`;
 
 /** Registers the metrics in `registry`. */

@@ -24,7 +24,7 @@ export class OwnReport<K extends 'calls' | 'order-report' | 'tls-report'> {
     this.#key = keyOf(options.clusterId, kind, options.nodeId, ...ids);
   }
 
-  /** `next` gets the record, unless it is missing or unreadable, and returns undefined to keep it. Resolves with the stored record, if known. */
+  /** Writes what `next` returns, if anything, and returns the stored record, if known. `next` gets no missing or unreadable record. */
   async update(next: (before: RecordByKind[K] | undefined) => Promise<RecordByKind[K] | undefined>): Promise<RecordByKind[K] | undefined> {
     const { clusterId, guard, store } = this.#options;
     const key = this.#key;
@@ -45,7 +45,7 @@ export class OwnReport<K extends 'calls' | 'order-report' | 'tls-report'> {
     return record;
   }
 
-  /** The next update reads the record again. */
+  /** Forgets the cached record, so that the next update reads it again. */
   forget(): void {
     this.#reported = undefined;
   }

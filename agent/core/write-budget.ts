@@ -8,7 +8,7 @@ import { withTransact } from '#store/overriding.ts';
 /** Of each part: what may be written at once, and in each window. A restarted agent begins again, so both leave room. */
 const fraction = { atOnce: 1 / 3, perWindow: 1 / 2 };
 
-/** The same store, whose transactions throw `store_full` while a part that they write has used up its budget. */
+/** Returns the same store, whose transactions throw `store_full` while a part that they write has used up its budget. */
 export function withWriteBudget(store: Store, clock: Clock): Store {
   const meters = new Map<SharePart, WriteMeter>();
   const costOf = (operation: Operation): { part: SharePart; meter: WriteMeter; bytes: number }[] => {

@@ -49,7 +49,7 @@ export async function readEnvFile(path: string, ceiling: Ceiling): Promise<Recor
   return env;
 }
 
-/** The variables of a unit that the agent never saves: those of `env_file`, and those of secrets. Throws `process_failed`, and as `withHostPath`. */
+/** Reads the variables that the agent never saves: those of `env_file` and of secrets. Throws `process_failed`, and as `withHostPath`. */
 export async function readSecretEnv(
   { envFile, secrets }: Pick<UnitSpec, 'envFile' | 'secrets'>,
   files: Pick<Files, 'read'>,

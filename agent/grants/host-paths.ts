@@ -123,7 +123,7 @@ async function createDirectory({ field, path }: PathUse, ceiling: Ceiling, held:
   });
 }
 
-/** For a path that the agent does not open itself. Throws `mount_missing`. */
+/** Throws `mount_missing` if a path lacks its mount. It is for paths that the agent does not open itself. */
 export async function checkMounted(asked: Pick<PathUse, 'field' | 'path'>): Promise<void> {
   const point = await missingMountOf(asked.path);
   if (point !== undefined) throw mountMissing(asked, point);
@@ -144,7 +144,7 @@ function directoryOf({ real, stats }: Pick<OpenPath, 'real' | 'stats'>): Directo
   return { path: real, isClosed: [0, process.getuid?.()].includes(stats.uid) && (stats.mode & othersMayWrite) === 0 };
 }
 
-/** Another user may have made a hard link to a file of root. A container can't: hard links do not cross mounts. */
+/** Throws if a file has a hard link, which another user may have made to a file of root. A container can't: they do not cross mounts. */
 async function checkOnlyName({ field, path }: PathUse, { held, real, stats }: Omit<OpenPath, 'isFixed'>): Promise<void> {
   // A link that was removed after the open no longer counts, but the kernel then marks its name as deleted.
   if (stats.nlink === 1 && (await readlink(held)) === real) return;
@@ -157,7 +157,7 @@ async function checkOnlyName({ field, path }: PathUse, { held, real, stats }: Om
   );
 }
 
-/** The ceiling may name a path by an honest link too, such as /var/run/docker.sock. */
+/** Throws if the real path is beyond the node's ceiling, which may name it by an honest link too, such as /var/run/docker.sock. */
 async function checkCeiling({ kind, path }: PathUse, real: string, ceiling: Ceiling): Promise<void> {
   const needed = [`${kind}:${real}`];
   if (!ceiling || (kind === 'read' && harmlessFiles.includes(path)) || beyondCeiling(ceiling, needed) === undefined) return;
@@ -171,7 +171,7 @@ async function checkCeiling({ kind, path }: PathUse, real: string, ceiling: Ceil
   if (value !== undefined) throw refused({ rule: 'host_access', value });
 }
 
-/** `MAJOR:MINOR` of a device; undefined for other files. */
+/** Returns `MAJOR:MINOR` of a device; undefined for other files. */
 function numberOf(stats: Stats): string | undefined {
   if (!stats.isBlockDevice() && !stats.isCharacterDevice()) return undefined;
   const { rdev } = stats;
@@ -182,7 +182,7 @@ async function hasLine(file: string, line: string): Promise<boolean> {
   return (await readFile(file, 'utf8').catch(() => '')).split('\n').includes(line);
 }
 
-/** Whether the kernel has this device under this name. A container that may write to a directory can create any device there. */
+/** Checks whether the kernel has this device under this name. A container that may write to a directory can create any device there. */
 export async function isRealDevice({ real, stats }: Pick<OpenPath, 'real' | 'stats'>): Promise<boolean> {
   const number = numberOf(stats);
   const [, name] = /^\/dev\/(.+)$/.exec(real) ?? [];
@@ -193,7 +193,7 @@ export async function isRealDevice({ real, stats }: Pick<OpenPath, 'real' | 'sta
   return hasLine(`/sys/dev/${type}/${number}/uevent`, `DEVNAME=${name}`);
 }
 
-/** Whether udev has made this link for this device, as it does below /dev/serial/by-id. */
+/** Checks whether udev has made this link for this device, as it does below /dev/serial/by-id. */
 async function isDeviceLink(link: string, target: string): Promise<boolean> {
   const stats = link.startsWith('/dev/') && target.startsWith('/dev/') ? await stat(target).catch(() => undefined) : undefined;
   if (!stats || !(await isRealDevice({ real: target, stats }))) return false;

@@ -13,7 +13,7 @@ const magicBytes = 6;
 
 const wrong = (problem: string): PhotonError => new PhotonError('invalid_argument', `the image is invalid: ${problem}`);
 
-/** Throws `invalid_argument` at the first wrong part. Reads no more than the announced sizes, and never closes `sent`. */
+/** Yields the archive. Throws `invalid_argument` at the first wrong part. Reads at most the announced sizes, and never closes `sent`. */
 export async function* archiveOf({ id, sizes }: PushRequest, tag: string, sent: AsyncIterator<Buffer>): AsyncGenerator<Buffer> {
   const [configSize = 0, ...layerSizes] = sizes;
   const reader = new Reader(sent);
@@ -57,7 +57,7 @@ function padding(size: number): Buffer {
   return Buffer.alloc((block - (size % block)) % block);
 }
 
-/** The header of a regular file, as GNU tar writes it. */
+/** Returns the header of a regular file, as GNU tar writes it. */
 function header(name: string, size: number): Buffer {
   const head = Buffer.alloc(block);
   head.write(name);

@@ -57,7 +57,7 @@ export class ImageCleaner implements Part {
     return known && (known.stacks?.some((one) => one === stack) ?? true);
   }
 
-  /** Call after each pull and each push. `id`: of the image. `stack`: the pull used the login of this stack. */
+  /** Records an image after each pull and each push. `id`: of the image. `stack`: the pull used the login of this stack. */
   async notePulled(name: string, id: string, stack?: string): Promise<void> {
     const { names = [], stacks } = this.#pulled.find((image) => image.id === id) ?? { stacks: [] };
     const image: PulledImage = {
@@ -69,7 +69,7 @@ export class ImageCleaner implements Part {
     await this.#save([...this.#pulled.filter((other) => other.id !== id), image]);
   }
 
-  /** Call in each pass. Starts a search if one is due, and returns what the last one has found. */
+  /** Starts a search if one is due, and returns what the last one has found. Call in each pass. */
   view(isTrusted: boolean): Pick<NodeSnapshot, 'unusedImage' | 'engineDisk'> {
     const nowMs = this.#options.interfaces.clock.monotonic();
     if (isTrusted && (this.#searchedAtMs === undefined || nowMs - this.#searchedAtMs >= everyMs)) {
@@ -84,7 +84,7 @@ export class ImageCleaner implements Part {
     return { ...(isUnused && { unusedImage: found }), ...(engineDisk && { engineDisk }) };
   }
 
-  /** Call before a removal: if it fails, the next search decides again. */
+  /** Forgets the found image. Call before a removal: if it fails, the next search decides again. */
   take(): void {
     this.#found = undefined;
   }
@@ -125,7 +125,7 @@ export class ImageCleaner implements Part {
     return unusedImages({ ...facts, needed })[0];
   }
 
-  /** Without the file, the agent removes fewer images after a restart, and every stack may run those that it has. */
+  /** Saves the pulled images. Without the file, the agent removes fewer after a restart, and every stack may run those that it has. */
   async #save(pulled: readonly PulledImage[]): Promise<void> {
     const { files, log } = this.#options.interfaces;
     this.#pulled = pulled;

@@ -45,12 +45,12 @@ export class PushedImages {
     this.#options = options;
   }
 
-  /** Undefined until the engine has answered. */
+  /** Returns the ids of the pushed images; undefined until the engine has answered. */
   ids(): readonly string[] | undefined {
     return this.#ids;
   }
 
-  /** The part of the agent that keeps `ids` current. It must start after the cleaner. */
+  /** Returns the part of the agent that keeps `ids` current. It must start after the cleaner. */
   part(follower: Follower): Part {
     const { clock, log } = this.#options;
     let listedAtMs = Number.NEGATIVE_INFINITY;
@@ -64,12 +64,12 @@ export class PushedImages {
     };
   }
 
-  /** Whether a person may run an image, pushed or pulled, without a pull; undefined if the agent does not know it. */
+  /** Checks whether a person may run an image, pushed or pulled, without a pull; undefined if the agent does not know it. */
   isOpenToAll(id: string): boolean | undefined {
     return this.#follower ? this.#follower.cleaner.isOpenTo(undefined, id) : false;
   }
 
-  /** Whether the node has the image. It then counts as just pushed, because a service is about to name it. */
+  /** Checks whether the node has the image. It then counts as just pushed, because a service is about to name it. */
   async keep(id: string): Promise<boolean> {
     if (!(await this.#list()).includes(id)) return false;
     await this.#follower?.cleaner.notePulled(id, id);

@@ -38,7 +38,7 @@ function send(target: Target, method: string, path: string, body?: string): Prom
   return exchange({ ...target, method, path, headers, setHost: !('socketPath' in target) }, bounds, body);
 }
 
-/** Caddy's admin API at `unix:PATH` or `http://host:port`. */
+/** Creates a client of Caddy's admin API at `unix:PATH` or `http://host:port`. */
 export function createCaddyAdmin(admin: string): CaddyAdmin {
   const target = targetOf(admin);
   /** Another Caddy can only answer after a failed request, or with another configuration. */
@@ -101,12 +101,12 @@ export function createCaddyAdmin(admin: string): CaddyAdmin {
 
 export const caddyProcess = 'caddy';
 
-/** Directory of a managed Caddy for certificates and other data. */
+/** Returns the directory where a managed Caddy keeps certificates and other data. */
 function storageOf(paths: AgentPaths): string {
   return `${paths.caddy}/data`;
 }
 
-/** The files that the configuration of a managed Caddy names. */
+/** Returns the files that the configuration of a managed Caddy names. */
 export function caddyFiles(paths: AgentPaths): NonNullable<CaddySnapshot['files']> {
   return { certificates: `${storageOf(paths)}/caddy/certificates`, acmeRoots: paths.acmeRoots };
 }

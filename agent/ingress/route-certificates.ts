@@ -18,7 +18,7 @@ function chainIn(pem: string): X509Certificate[] {
   return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map((one) => new X509Certificate(one));
 }
 
-/** `pem`: the certificate, its chain and its key. Throws `certificate_invalid`. */
+/** Parses and checks a certificate. `pem`: the certificate, its chain and its key. Throws `certificate_invalid`. */
 export function readRouteCertificate(pem: string, rootsPem: string): RouteCertificate {
   if (pem.length > largestBytes) throw refused(`it has more than ${largestBytes} bytes`);
   const { chain, key } = parse(pem);
@@ -49,7 +49,7 @@ function parse(pem: string) {
 
 const encode = (certificate: RouteCertificate): Buffer => Buffer.from(JSON.stringify(certificate));
 
-/** The value to cache. Caddy refuses a whole configuration for one certificate that it cannot read. Throws `certificate_invalid`. */
+/** Returns the value to cache if Caddy accepts it: one unreadable certificate fails its configuration. Throws `certificate_invalid`. */
 export async function checkedCertificate([program = '', ...first]: readonly string[], secret: Buffer, rootsPem: string): Promise<Buffer> {
   const read = readRouteCertificate(secret.toString(), rootsPem);
   const pems = [{ certificate: read.certificate, key: read.key }];
@@ -61,7 +61,7 @@ export async function checkedCertificate([program = '', ...first]: readonly stri
   return encode(read);
 }
 
-/** A certificate of the internal CA for a new key, as the value to cache. */
+/** Gets a certificate of the internal CA for a new key, and returns the value to cache. */
 export async function issueRouteCertificate(
   signer: Signer,
   host: string,

@@ -7,7 +7,7 @@ import { makeDirectory } from '#platform/system/files.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/processes/users.ts';
 
-/** The uid of a managed or external Caddy; undefined if the machine has no such user. */
+/** Returns the uid of a managed or external Caddy; undefined if the machine has no such user. */
 export async function findCaddyUid({ caddy }: AgentConfig): Promise<number | undefined> {
   return (await resolveUser(caddy.user).catch(() => undefined))?.uid;
 }

@@ -54,7 +54,7 @@ export class TaskOutputs implements Part {
     this.#options = options;
   }
 
-  /** Ended tasks whose output is saved, or can't be saved. */
+  /** Returns the ended tasks whose output is saved, or can't be saved. */
   kept(): ReadonlySet<string> {
     return new Set([...this.#followed.values()].filter(({ kept }) => kept).map(({ name }) => name));
   }

@@ -98,7 +98,7 @@ export async function joinCluster(interfaces: JoinInterfaces, options: JoinOptio
   return made;
 }
 
-/** A new one, as the previous one may be stolen. A member of the store keeps its key: no node could learn another one. */
+/** Creates a mesh key, as the previous one may be stolen. A member of the store keeps its key: no node could learn another one. */
 async function meshKeyOf(files: Files, dataDir: string): Promise<string> {
   const state = await readWireguardState(files, pathsOf(dataDir));
   return (state?.relays.includes(state.address) ? await readOwnKey(files, pathsOf(dataDir)) : undefined) ?? createWireguardKey();
@@ -119,7 +119,7 @@ function nameOf({ cluster, node }: AgentConfig): string {
   return `${node.node_id} of the cluster ${cluster.cluster_id}`;
 }
 
-/** Whether a controller with the expected root refuses this machine's certificate, as after `node delete`. */
+/** Checks whether a controller with the expected root refuses this machine's certificate, as after `node delete`. */
 async function isRefused(
   config: AgentConfig,
   { files, clock }: JoinInterfaces,
@@ -164,7 +164,7 @@ async function refuseIgnoredFlags(config: AgentConfig, interfaces: JoinInterface
     });
 }
 
-/** Undefined if no controller answers, or none has verified the address yet. */
+/** Returns the address in the node's record; undefined if no controller answers, or none has verified it yet. */
 async function recordedIp(config: AgentConfig, { clock, files }: JoinInterfaces, api: readonly string[]): Promise<string | undefined> {
   const [clusterId, nodeId] = [config.cluster.cluster_id, config.node.node_id];
   const asking = { clusterId, nodeId, api, credentials: credentialsReader(config, files, clock), clock, timeoutMs: askMs };
@@ -193,7 +193,7 @@ interface Place {
   clusterId: string;
 }
 
-/** The node id to request; undefined if the controller chooses it. Refuses contradictions before the token is used. */
+/** Returns the node id to request; undefined if the controller chooses it. Refuses contradictions before the token is used. */
 async function requestedNodeId(
   interfaces: JoinInterfaces,
   options: JoinOptions,
@@ -214,7 +214,7 @@ async function requestedNodeId(
 
 const joiningKeyFile = (dataDir: string): string => `${pathsOf(dataDir).identity}/joining.key`;
 
-/** The key to join with: the saved one of an interrupted run, or a new one. */
+/** Returns the key to join with: the saved one of an interrupted run, or a new one. */
 async function joiningKey(files: Files, dataDir: string): Promise<KeyPair> {
   const path = joiningKeyFile(dataDir);
   const privateKeyPem = await files.read(path);

@@ -44,7 +44,7 @@ export class LogArchive {
     this.#options = options;
   }
 
-  /** Never rejects. Without space or time, the output is lost. */
+  /** Archives the output of an instance. Never rejects. Without space or time, the output is lost. */
   async keep(service: string, instanceId: string, read: Reader): Promise<void> {
     const { clock, dir, keepBytes, log } = this.#options;
     if (keepBytes === 0) return;
@@ -61,7 +61,7 @@ export class LogArchive {
     }
   }
 
-  /** Undefined if the archive has no output of this instance. */
+  /** Returns the archived output of an instance; undefined if there is none. */
   async read(service: string, instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const files = (await this.#files())
       .filter((file) => file.service === service && file.instanceId === instanceId)
@@ -69,7 +69,7 @@ export class LogArchive {
     return files.length === 0 ? undefined : this.#items(files, query, signal);
   }
 
-  /** The instances in the archive with this name, or of the service with this name. */
+  /** Returns the instances in the archive with this name, or of the service with this name. */
   async list(name: string): Promise<GoneInstance[]> {
     const found = (await this.#files()).filter(({ instanceId, service }) => service === name || instanceId === name);
     const latest = new Map(found.sort((a, b) => a.endedMs - b.endedMs).map((one) => [one.instanceId, one]));
@@ -91,7 +91,7 @@ export class LogArchive {
     for (const { path } of filesToDelete(files, { nowMs: clock.now(), keepMs, keepBytes, disk })) await rm(path, { force: true });
   }
 
-  /** Incomplete files of an agent that ended. */
+  /** Removes the incomplete files of an agent that has exited. */
   async #removeAbandoned(): Promise<void> {
     const { clock, dir } = this.#options;
     for (const name of await readdir(dir).catch(() => [])) {

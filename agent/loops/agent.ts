@@ -29,19 +29,19 @@ export interface Agent {
   start(): Promise<void>;
   /** Resolves with the reason if the agent ends by itself: another agent has this node id. */
   readonly ended: Promise<PhotonError>;
-  /** For a shutdown of the machine: drains and stops all apps, Caddy and the sidecars. Call `stop` afterwards. */
+  /** Drains and stops all apps, Caddy and the sidecars, for a shutdown of the machine. Call `stop` afterwards. */
   shutDown(): Promise<void>;
   /** Starts no new work. Running work gets graceMs, then is aborted. */
   stop(graceMs: number): Promise<void>;
-  /** Why the agent needs a restart, or undefined. */
+  /** Returns why the agent needs a restart, or undefined. */
   unhealthy(): string | undefined;
-  /** Why the agent is not ready, or undefined. */
+  /** Returns why the agent is not ready, or undefined. */
   unready(): string | undefined;
 }
 
 const noPassForMs = 180_000;
 
-/** `registry` receives the agent's metrics. */
+/** Creates the agent. `registry` receives the agent's metrics. */
 export function createAgent(interfaces: LoopInterfaces, config: AgentConfig, registry?: Registry): Agent {
   return new NodeAgent(interfaces, config, registry);
 }
@@ -164,7 +164,7 @@ function whyNotTrusted(reading: StoreReading | undefined): string | undefined {
   return refusal ? refusalText(refusal) : `the agent does not follow the store: ${reason ?? 'it has not read it yet'}`;
 }
 
-/** The parts, in the order in which they start, follow a pass, and close. */
+/** Returns the parts, in the order in which they start, follow a pass, and close. */
 function listParts({ interfaces, config, common, metrics, mark }: Wiring, named: NamedParts): Part[] {
   const { hooks, cleaner, disks, outputs, filter, localCalls, localPath, localTargets, mesh, paths, secretCache } = named.context;
   const { signer } = interfaces;

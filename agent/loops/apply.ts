@@ -102,13 +102,13 @@ async function ensureImage(
   return digest;
 }
 
-/** The next start looks for these images again. */
+/** Removes images from the cache, so that the next start looks for them again. */
 function forgetImages({ images }: ApplyContext, names: readonly string[]): void {
   const gone = new Set(names.map(fullReference));
   for (const key of images.keys()) if (gone.has(fullReference(key.split(' ')[0] ?? ''))) images.delete(key);
 }
 
-/** As `OrderTools.pullImage`. */
+/** Pulls an image for an order; see `OrderTools.pullImage`. */
 export async function pullForOrder(context: ApplyContext, order: VolumeOrder, named: OrderImage, signal: AbortSignal): Promise<void> {
   const { engines, policy } = context.interfaces;
   const { image, image_digest: digest, service } = named;
@@ -272,7 +272,7 @@ function otherHandlers(context: ApplyContext): Omit<Handlers<NodeAction>, UnitAc
   };
 }
 
-/** The planner asks only for what the row of an enabled driver claims. */
+/** Returns `store`, or throws if it is missing: the planner asks only for what the row of an enabled driver claims. */
 function provided<Store>(store: Store | undefined, what: string): Store {
   if (store) return store;
   throw new PhotonError('internal', `no enabled driver has ${what}`);
@@ -292,7 +292,7 @@ function caddyOf(interfaces: LoopInterfaces): CaddyAdmin {
   });
 }
 
-/** In a shutdown its log stays, and open requests get the time of a drain. */
+/** Stops and removes a process. In a shutdown its log stays, and open requests get the time of a drain. */
 async function endProcess(interfaces: LoopInterfaces, name: string, signal: string, isForShutdown = false): Promise<void> {
   await interfaces.processes.stop(name, signal, isForShutdown ? drainSecondsOf({}) : processStopS);
   if (!isForShutdown) await interfaces.processes.remove(name);

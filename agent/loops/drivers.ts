@@ -13,7 +13,7 @@ const list: Readonly<Record<DriverName, OpenDriver>> = {
   docker: openDockerDriver,
 };
 
-/** The drivers of this node. Throws `invalid_config`. */
+/** Opens the drivers of this node. Throws `invalid_config`. */
 export function openDrivers(context: DriverContext): Driver[] {
   return Object.values(list).flatMap((open) => open(context) ?? []);
 }

@@ -143,7 +143,7 @@ export class NodeReports implements Part {
     return this.reporter.close();
   }
 
-  /** With those of its assignments: the controller must see a volume while an instance explains it, and a job may end within a pass. */
+  /** Lists volumes, also those of assignments: the controller must see one while an instance explains it, and a job may end in a pass. */
   async #listVolumes(work: PassResult['work'], epoch: number): Promise<Listed> {
     const {
       interfaces: { clock, engines },

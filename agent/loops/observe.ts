@@ -14,7 +14,7 @@ const briefPatienceMs = 300;
 /** A sidecar without an answer after this time is unknown. */
 const sidecarPatienceMs = 5000;
 
-/** The answer, or the fallback after `patienceMs`. */
+/** Returns the answer, or the fallback after `patienceMs`. */
 function within<T>(clock: Clock, patienceMs: number, answer: Promise<T>, fallback: T): Promise<T> {
   return new Promise((resolve) => {
     const timer = clock.after(patienceMs, () => resolve(fallback));
@@ -25,7 +25,7 @@ function within<T>(clock: Clock, patienceMs: number, answer: Promise<T>, fallbac
   });
 }
 
-/** The operator's next step replaces the usual advice. */
+/** Converts an error to an unknown observation. The error's next step replaces the usual advice. */
 function unknownAfter(thrown: unknown): Observed<never> {
   const { facts, message } = failureOf(asPhotonError(thrown));
   return { known: false, reason: message, ...(facts.advice !== undefined && { advice: facts.advice }) };
@@ -198,7 +198,7 @@ export class Observer {
     return { engines: Object.fromEntries(engines), alive, networks, processes, caddy, caddyFeatures: this.#caddyFeatures };
   }
 
-  /** The warnings of all engines together; undefined if one of them does not answer. */
+  /** Returns the warnings of all engines together; undefined if one of them does not answer. */
   async engineWarnings(): Promise<EngineWarnings | undefined> {
     const answers = await Promise.all(this.#engines.map(({ info }) => info.answer()));
     const all = answers.flatMap((answer) => (answer.known ? answer.value : []));
@@ -206,13 +206,13 @@ export class Observer {
     return { liveRestore: all.every((one) => one.liveRestore), missingLimits: [...new Set(all.flatMap((one) => one.missingLimits))] };
   }
 
-  /** Open inbound connections of an instance; undefined if its sidecar does not answer. */
+  /** Counts the open inbound connections of an instance; undefined if its sidecar does not answer. */
   inbound(socketPath: string, service: string, instanceId: string): Promise<number | undefined> {
     const asked = this.#sidecar(socketPath).admin.inboundConnections(service, instanceId);
     return within(this.#interfaces.clock, briefPatienceMs, asked, undefined);
   }
 
-  /** Services of the sidecars behind these sockets. `asked`: sockets that answered. */
+  /** Returns the services of the sidecars behind these sockets. `asked`: sockets that answered. */
   async served(socketPaths: ReadonlySet<string>): Promise<{ served: Map<string, ServedView>; asked: Set<string> }> {
     const served = new Map<string, ServedView>();
     const asked = new Set<string>();

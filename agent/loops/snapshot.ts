@@ -356,7 +356,7 @@ function waitsOf(executor: Executor<NodeAction>): Map<string, KeyWait> {
   return waits;
 }
 
-/** What the saved state knows about earlier runs of the apps. */
+/** Returns what the saved state knows about earlier runs of the apps. */
 function runsOf({ begun, ended = {}, interrupted = [], resting = {} }: StoreReading['desired']) {
   return { begun: new Set(begun), ended, interrupted, resting };
 }

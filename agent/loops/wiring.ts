@@ -163,7 +163,7 @@ function createOrders({ common, mark }: Wiring, context: ApplyContext, records: 
   });
 }
 
-/** What the handlers of actions and the snapshot share. */
+/** Returns what the handlers of actions and the snapshot share. */
 function createApplyContext({ interfaces, config, common, mark }: Wiring): ApplyContext {
   const { clock, clusterId, files, log, paths, prober, uid } = common;
   const bundle = new TrustBundle(files, paths.bundle);

@@ -31,7 +31,7 @@ export interface PeerOptions extends ClusterStore {
   credentials: () => Promise<Credentials>;
 }
 
-/** Why the other side of a connection is not this node; undefined if it is. Throws store_*. */
+/** Returns why the other side of a connection is not this node; undefined if it is. Throws store_*. */
 export async function whyNotPeer({ clock, clusterId, store }: PeerOptions, socket: TLSSocket, nodeId: string): Promise<string | undefined> {
   const tls = { authorized: socket.authorized, error: socket.authorizationError?.toString() };
   const expect = { kind: 'node', name: nodeId } as const;
@@ -71,7 +71,7 @@ export class Peer {
     return { boot: boot.slice(0, 64), free_bytes: Number(free), directories: directories.map(String) };
   }
 
-  /** A connection to rsync in one volume. The caller must destroy it. */
+  /** Opens a connection to rsync in one volume. The caller must destroy it. */
   async open(source: string, signal: AbortSignal): Promise<Duplex> {
     const { response, socket } = await this.#request('GET', `/${encodeURIComponent(source)}`, signal);
     if (socket) return socket;

@@ -95,7 +95,7 @@ export class Receiver implements OrderHandler {
     return undefined;
   }
 
-  /** Whether files must be set aside for a volume. Throws `conflict` if its name can't be taken. */
+  /** Checks whether files must be set aside for a volume. Throws `conflict` if its name can't be taken. */
   async #isOccupied(node: string, volume: OrderVolume): Promise<boolean> {
     const { copies, marks, usersOf } = this.#options;
     const { source } = volume;
@@ -173,7 +173,7 @@ export class Receiver implements OrderHandler {
     response.end(JSON.stringify(state));
   }
 
-  /** The previous rsync may wait on a dead connection, and must not write beside the new one. */
+  /** Runs rsync for a connection, after it has ended the previous one: that may wait on a dead connection, and must not write too. */
   #serve(id: string, volume: OrderVolume, socket: TLSSocket): Promise<void> {
     const { log, rsync } = this.#options;
     const stop = new AbortController();

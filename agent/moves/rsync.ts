@@ -90,7 +90,7 @@ export async function runInside(args: readonly string[], { copy, input, onOutput
   return { code: code ?? undefined, errors };
 }
 
-/** Each side still reads what the other has written before its end: that may be an error message. */
+/** Pipes two streams into each other. Each side still reads what the other wrote before its end: that may be an error message. */
 function join(socket: Duplex, own: Duplex): void {
   const pass = (from: Duplex, to: Duplex): void => {
     from.on('error', () => undefined).pipe(to);

@@ -48,7 +48,7 @@ export function sendHandler(options: SenderOptions): OrderHandler {
   };
 }
 
-/** The space that the volumes take on the disk. */
+/** Returns the space that the volumes take on the disk. */
 export async function measure(copies: Copies, volumes: readonly OrderVolume[], signal: AbortSignal): Promise<number> {
   let total = 0;
   for (const volume of volumes) {
@@ -82,7 +82,7 @@ interface Scan extends Ended {
   hasHoles: boolean;
 }
 
-/** The regular files that changed after a time. */
+/** Returns the regular files that changed after a time. */
 async function scan(copy: OpenCopy, sinceMs: number, signal: AbortSignal): Promise<Scan> {
   const files: ChangedFile[] = [];
   let [rest, hasLinks, hasHoles] = ['', false, false];
@@ -174,7 +174,7 @@ class Transfer {
     return { ...this.#progress, bytes: this.#progress.total_bytes, ...(expected !== undefined && { expected_stop_s: expected }) };
   }
 
-  /** rsync itself would wait on a cut link for a quarter of an hour, and is silent while it reads a large file. */
+  /** Runs `work` while the peer answers. rsync would wait on a cut link for a quarter of an hour, and is silent over a large file. */
   async #whileAnswering<T>(work: () => Promise<T>): Promise<T> {
     const watch = async (): Promise<void> => {
       for (;;) await this.#options.clock.sleep(heartbeatMs, this.#signal).then(() => this.#peer.state(this.#signal));
@@ -189,7 +189,7 @@ class Transfer {
     }
   }
 
-  /** One pass over all volumes. The last one is compared, and resolves with a difference. `repairs`: for one after a difference. */
+  /** Copies all volumes once. The last pass compares them, and returns a difference. `repairs`: the pass follows a difference. */
   async #pass(repairs: boolean): Promise<string | undefined> {
     const { clock, copies, directory, files } = this.#options;
     const { order_id: id, volumes } = this.#run.order;
@@ -257,7 +257,7 @@ class Transfer {
     this.#run.report({ ...this.#result(), bytes, bytes_per_s: rate });
   }
 
-  /** The first difference in names, sizes, times and attributes of all files, or in the content of these. */
+  /** Returns the first difference in names, sizes, times and attributes of all files, or in the content of these. */
   async #compare(volume: OrderVolume, copy: OpenCopy, touched: readonly ChangedFile[]): Promise<string | undefined> {
     let printed = '';
     const onOutput = (text: string): void => void (printed = (printed + text).slice(0, 300));

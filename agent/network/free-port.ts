@@ -8,7 +8,7 @@ import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 import { listenProblem } from '#platform/net/listen.ts';
 import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
 
-/** Throws `port_taken`, with the name of the program if the agent may see it. Returns any other reason why the agent can't listen there. */
+/** Throws `port_taken` if the port is in use, with the program if known. Returns any other reason why the agent can't listen there. */
 export async function checkPortFree(desired: MachinePort): Promise<Error | undefined> {
   const { addr, port, protocol } = desired;
   const problem = await listenProblem(addr, port, protocol);

@@ -19,7 +19,7 @@ export function machineAddresses(): string[] {
   return Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
 }
 
-/** `table`: the routes of this node, if it serves any. `own` returns the addresses of this machine. */
+/** Returns the lookup of these ports. `table`: the routes of this node, if it serves any. `own` returns the addresses of this machine. */
 export function ownPortsOf(
   { agent_api: api, caddy, cluster, health, mesh }: AgentConfig,
   { controllers, storeEndpoints, wireguard }: Pick<AgentInterfaces, 'controllers' | 'storeEndpoints' | 'wireguard'>,
@@ -44,7 +44,7 @@ export function ownPortsOf(
   return { get, has: (port) => get(port) !== undefined };
 }
 
-/** A host name may lead to any machine. */
+/** Checks whether a URL may lead to this machine, as any host name may. */
 function mayLeadTo(own: () => readonly string[], url: string): boolean {
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   return isIP(host) === 0 || host.startsWith('127.') || own().includes(host);

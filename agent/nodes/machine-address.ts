@@ -7,7 +7,7 @@ import type { MachineAddresses } from '#agent/core/interfaces.ts';
 
 const everyMs = 10_000;
 
-/** The machine's own address towards the store. Host names are skipped, because a lookup may take long. */
+/** Returns the machine's own address towards the store. Host names are skipped, because a lookup may take long. */
 export function currentAddress(addresses: MachineAddresses, storeEndpoints: readonly string[]): Promise<string | undefined> {
   const hosts = storeEndpoints.map((endpoint) => new URL(endpoint).hostname.replace(/^\[|\]$/g, ''));
   return addresses.towards(hosts.filter(isIp));

@@ -24,13 +24,13 @@ export async function machineFacts(): Promise<MachineFacts> {
   };
 }
 
-/** The address at which other machines reach this one. If the controller runs here too, the default route determines it. */
+/** Returns the address at which other machines reach this one. If the controller runs here too, the default route determines it. */
 export async function outwardAddress(towardsController: string | undefined): Promise<string | undefined> {
   const isOutward = towardsController !== undefined && isIP(towardsController) !== 0 && !isLoopback(towardsController);
   return isOutward ? towardsController : addressTowards(anywhere);
 }
 
-/** As `JoinInterfaces.checkWireguard`. */
+/** Throws `unsupported` if this machine can't join a WireGuard mesh with this range. */
 export async function checkWireguard(range: string): Promise<void> {
   const [trouble] = wireguardTroubles(await readWireguardFacts(), await hostSubnets(), range);
   if (trouble) throw new PhotonError('unsupported', trouble.message, { next: `To join, ${trouble.advice}` });

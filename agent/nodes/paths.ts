@@ -14,7 +14,7 @@ const largest = 65_535;
 /** `too_large`: a router or this machine has said so. */
 export type Echo = 'answered' | 'too_large' | 'lost';
 
-/** Never rejects. */
+/** Tries the ports of a node, and measures the MTU of the path. Never rejects. */
 export async function tryPath({ ip, node_id, ports }: NodeAddress): Promise<PathFacts> {
   const mtu = measure(ip).catch(() => 'no_tools' as const);
   return { node_id, ports: await Promise.all(ports.map(async (port) => ({ port, state: await tryPort(ip, port) }))), mtu: await mtu };
@@ -48,7 +48,7 @@ async function measure(ip: string): Promise<PathFacts['mtu']> {
   });
 }
 
-/** `own`: the MTU of the interface. `echo` sends packets of one size for at most so many seconds. */
+/** Finds the MTU of a path by bisection. `own`: that of the interface. `echo` sends packets of one size for at most so many seconds. */
 export async function searchMtu(own: number, echo: (size: number, seconds: number) => Promise<Echo>): Promise<PathFacts['mtu']> {
   if ((await echo(own, 2)) === 'answered') return { interface: own, path: own, is_silent: false };
   if ((await echo(smallest, 2)) !== 'answered') return 'no_echo';

@@ -16,7 +16,7 @@ const deviceNames = {
 };
 const mostDevices = 64;
 
-/** `root`: the root directory of the machine. */
+/** Reads the platform of the machine whose root directory is `root`. */
 export async function readPlatform(root = '/'): Promise<Platform> {
   const arch = Object.entries(architectures).find(([name]) => name === machine())?.[1];
   const release = await readFile(join(root, 'etc/os-release'), 'utf8').catch(() => '');

@@ -34,7 +34,7 @@ type Descriptor = 'ignore' | 'pipe' | number;
 
 let inherited: { descriptors: number[]; nothing: number } | undefined;
 
-/** Node.js passes on descriptors that the agent has inherited itself, and cannot close them in a child. It can replace them. */
+/** Replaces the descriptors that the agent has inherited with /dev/null: Node.js passes them on, and cannot close them in a child. */
 function withoutInherited(stdio: readonly Descriptor[]): Descriptor[] {
   const { descriptors, nothing } = (inherited ??= { descriptors: inheritableDescriptors(), nothing: openSync('/dev/null', 'r') });
   const length = Math.max(stdio.length - 1, ...descriptors) + 1;
@@ -93,14 +93,14 @@ export class Cgroups {
     });
   }
 
-  /** The hierarchy that has this controller. */
+  /** Returns the hierarchy that has this controller. */
   #rootOf(controller: Controller): string | undefined {
     const layout = this.#layout;
     if (layout?.version !== 2) return layout?.[controller];
     return textOf(join(layout.root, 'cgroup.controllers')).split(/\s+/).includes(controller) ? layout.root : undefined;
   }
 
-  /** A shared group in each hierarchy in which the agent is part of a service of systemd: that service's limits and its end must not affect apps. */
+  /** Returns a shared group in each hierarchy where the agent is in a service of systemd, whose limits and end must not affect apps. */
   #outsideUnit(): string[] {
     return textOf('/proc/self/cgroup')
       .split('\n')
@@ -165,7 +165,7 @@ export class Cgroups {
     }
   }
 
-  /** The parent directory of groups for each required controller, or why there is none. */
+  /** Returns the parent directory of groups for each required controller, or why there is none. */
   #parents(limits: Limits): Record<string, string> | string {
     const isV2 = this.#layout?.version === 2;
     const found: Record<string, string> = {};
@@ -183,14 +183,13 @@ export class Cgroups {
     return found;
   }
 
-  /** Existing directories of a group. */
   #groups(name: string): string[] {
     const layout = this.#layout;
     const roots = layout?.version === 1 ? [layout.cpu, layout.memory] : [layout?.root];
     return roots.flatMap((root) => (root === undefined ? [] : [join(root, parent, name)])).filter((group) => existsSync(group));
   }
 
-  /** The `cgroup.procs` files of an existing group, for more processes. */
+  /** Returns the `cgroup.procs` files of an existing group, for more processes. */
   entrances(name: string): string[] {
     return this.#groups(name).map((group) => join(group, 'cgroup.procs'));
   }
@@ -200,7 +199,7 @@ export class Cgroups {
     return membersOf(this.#groups(name));
   }
 
-  /** How many processes of the group the kernel has killed because memory was exhausted. */
+  /** Counts the processes of the group that the kernel has killed because memory was exhausted. */
   oomKills(name: string): number {
     return oomKillsIn(this.#groups(name));
   }
@@ -222,7 +221,7 @@ export function membersOf(groups: readonly string[]): number[] {
   return [...new Set(groups.flatMap((group) => textOf(join(group, 'cgroup.procs')).match(/\d+/g) ?? []))].map(Number);
 }
 
-/** As `Cgroups.oomKills`, for the directories of a group. */
+/** Counts the processes that the kernel has killed for lack of memory, from the directories of a group. */
 export function oomKillsIn(groups: readonly string[]): number {
   const files = groups.flatMap((group) => ['memory.events', 'memory.oom_control'].map((file) => join(group, file)));
   return Math.max(0, ...files.map((file) => Number(/^oom_kill (\d+)$/m.exec(textOf(file))?.[1] ?? 0)));
@@ -233,7 +232,7 @@ function enable(directory: string, controller: string): void {
   if (!readFileSync(control, 'utf8').split(/\s+/).includes(controller)) writeFileSync(control, `+${controller}`);
 }
 
-/** Empty if the file does not exist, or disappears during the read. */
+/** Reads a file; empty if it does not exist, or disappears during the read. */
 export function textOf(path: string): string {
   return unlessThrown(() => readFileSync(path, 'utf8')) ?? '';
 }

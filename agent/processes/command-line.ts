@@ -1,6 +1,6 @@
 // Writes a command as one line for a shell. Pure.
 
-/** A POSIX shell reads exactly these arguments from it. */
+/** Quotes a command so that a POSIX shell reads exactly these arguments. */
 export function commandLine(command: readonly string[]): string {
   return command.map((one) => (/^[\w@%+=:,./-]+$/.test(one) ? one : `'${one.replaceAll("'", `'\\''`)}'`)).join(' ');
 }

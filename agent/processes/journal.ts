@@ -18,7 +18,7 @@ export interface JournalSource {
   namespace: string;
   /** Earlier entries are not those of the instance. Ms since 1970. */
   sinceMs?: number;
-  /** A reader that follows ends once this is true. */
+  /** Checks whether the source is removed, which ends a reader that follows. */
   isRemoved(): boolean;
 }
 
@@ -47,7 +47,7 @@ export async function syncJournal(namespace: string): Promise<void> {
   await runTool('journalctl', [`--namespace=${namespace}`, '--sync']).catch(() => undefined);
 }
 
-/** The end of the output. Throws `engine_failed`. */
+/** Returns the end of the output. Throws `engine_failed`. */
 export async function outputOfJournal(source: JournalSource): Promise<Output> {
   const parts: Buffer[] = [];
   let size = 0;

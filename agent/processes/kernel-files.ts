@@ -8,28 +8,28 @@ import { Slices } from '#platform/time/time-slices.ts';
 
 const slices = new Slices();
 
-/** Undefined if it throws, as for a process that has ended. */
+/** Runs `work` in a time slice; undefined if it throws, as for a process that has ended. */
 function inSlice<T>(work: () => T): Promise<T | undefined> {
   return slices.run(work).catch(() => undefined);
 }
 
-/** The text of a file below /proc or /sys. */
+/** Returns the text of a file below /proc or /sys. */
 export function readKernelFile(path: string): Promise<string | undefined> {
   return inSlice(() => readFileSync(path, 'utf8'));
 }
 
-/** The names in a directory below /proc or /sys. */
+/** Returns the names in a directory below /proc or /sys. */
 export async function listKernelDirectory(path: string): Promise<string[]> {
   return (await inSlice(() => readdirSync(path))) ?? [];
 }
 
-/** All processes of this machine. */
+/** Lists all processes of this machine. */
 export async function kernelProcesses(): Promise<KernelProcess[]> {
   const pids = (await listKernelDirectory('/proc')).map(Number).filter(Number.isInteger);
   return (await Promise.all(pids.map((pid) => inSlice(() => kernelProcess(pid))))).filter((one) => one !== undefined);
 }
 
-/** The usage of the control group of a process; empty unless `name` is in the group's path. */
+/** Returns the usage of the control group of a process; empty unless `name` is in the group's path. */
 export async function usageOfCgroup(pid: number, name: string): Promise<Usage> {
   const paths = groupFiles(await readKernelFile(`/proc/${pid}/cgroup`), name);
   const texts = await Promise.all(paths.map(async (path) => [path, await readKernelFile(`/sys/fs/cgroup/${path}`)] as const));

@@ -51,7 +51,7 @@ function withoutPrivileges(flags: readonly string[]): string[] {
   return [helper('setpriv'), ...flags, '--no-new-privs', '--'];
 }
 
-/** Only root can change the user and the groups. */
+/** Returns the flags that set the user and the groups, which only root can change. */
 function userFlags({ name, uid, gid }: ProcessSpec): string[] {
   const [ownUid, ownGid] = [process.getuid?.(), process.getgid?.()];
   if (ownUid === 0) return [`--reuid=${uid ?? ownUid}`, `--regid=${gid ?? ownGid}`, '--clear-groups'];

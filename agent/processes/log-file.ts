@@ -82,7 +82,6 @@ export class LogFiles {
     });
   }
 
-  /** Names of all processes with output. */
   async names(): Promise<string[]> {
     const files = await readdir(this.#dir).catch(() => []);
     return files.filter((file) => file.endsWith('.log')).map((file) => file.slice(0, -'.log'.length));
@@ -92,7 +91,7 @@ export class LogFiles {
     this.#extents.delete(name);
   }
 
-  /** Undefined if there is no output. Ends after the current output, or with `follow` when the file is removed. */
+  /** Returns the output, if there is any. It ends after the current lines, or with `follow` when the file is removed. */
   async read(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const file = await open(this.#path(name, 'log'), 'r').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined;
@@ -170,7 +169,7 @@ export class LogFiles {
     return first;
   }
 
-  /** The next bytes from a position on, or from the first later one that still exists. */
+  /** Returns the next bytes from a position on, or from the first later one that still exists. */
   #chunk({ extent, file, name }: Source, position: number): Promise<Chunk> {
     return this.#turns.take(name, async () => {
       const { previousSize, from } = extent;
@@ -195,7 +194,7 @@ export class LogFiles {
     return found?.ino !== ino;
   }
 
-  /** The process keeps its file open, so it can't be renamed: copies and empties it. */
+  /** Rotates a log by copying and emptying it: the process keeps the file open, so it can't be renamed. */
   async #shorten(name: string, extent: Extent): Promise<void> {
     const [path, previous] = [this.#path(name, 'log'), this.#path(name, 'log.1')];
     let size: number;

@@ -5,7 +5,7 @@ import type { Output } from '#platform/ports.ts';
 
 export const outputBytes = 65_536;
 
-/** `earlier`: the app wrote more before these bytes. */
+/** Converts the last bytes to text within the size limit. `earlier`: the app wrote more before these bytes. */
 export function outputOf(bytes: Buffer, earlier: boolean): Output {
   const cut = earlier || bytes.length > outputBytes;
   let from = Math.max(0, bytes.length - outputBytes);
@@ -17,7 +17,7 @@ export function outputOf(bytes: Buffer, earlier: boolean): Output {
   return { text, cut };
 }
 
-/** The end of a log file; empty if it is missing. If the file was rotated, the previous output is in `rotated`. */
+/** Returns the end of a log file; empty if it is missing. If the file was rotated, the previous output is in `rotated`. */
 export async function outputOfFile(path: string, rotated: string): Promise<Output> {
   const last = await endOf(path);
   if (last.cut) return outputOf(last.bytes, true);

@@ -24,7 +24,7 @@ export class ServiceUsers {
     this.#options = options;
   }
 
-  /** `uid:gid` by service, for processes whose record names no user. Undefined if they run as the agent's user. */
+  /** Returns `uid:gid` by service, for processes whose record names no user; undefined if they run as the agent's user. */
   async choose(assignments: readonly Assignment[]): Promise<ReadonlyMap<string, string> | undefined> {
     const { config, uid } = this.#options;
     if (uid !== 0) return undefined;

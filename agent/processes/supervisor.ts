@@ -115,7 +115,7 @@ export interface LocalStarter extends ProcessStarter {
   endForgotten(): Promise<string[]>;
   /** Starts a process for a person. It has no state file, so that it is not listed, and `endForgotten` ends it. */
   attach(spec: ProcessSpec): Promise<AttachedProcess>;
-  /** The output of a process, from its file or from the journal; undefined if it has none. */
+  /** Returns the output of a process, from its file or from the journal; undefined if it has none. */
   readLogs(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
 }
 
@@ -128,7 +128,7 @@ export interface AttachedProcess {
   end: () => Promise<void>;
 }
 
-/** The starter also finds the processes that previous agents have started with this `dataDir`. */
+/** Creates a starter, which also finds the processes that previous agents have started with this `dataDir`. */
 export function createProcessStarter(options: ProcessStarterOptions): LocalStarter {
   return new Starter(options);
 }
@@ -346,7 +346,7 @@ class Starter implements LocalStarter {
     return source ? readJournal(source, query, this.#clock, signal) : this.#logs.read(name, query, signal);
   }
 
-  /** Undefined unless the output is in the journal. After the end of the process, the journal has all of it. */
+  /** Returns the journal source of a process whose output is there. After the end of the process, the journal has all of it. */
   async #journalOf(name: string): Promise<JournalSource | undefined> {
     const isRemoved = (): boolean => !existsSync(this.#file(name, 'unit'));
     if (isRemoved() || existsSync(this.#file(name, 'log'))) return undefined;
@@ -370,7 +370,7 @@ class Starter implements LocalStarter {
     };
   }
 
-  /** The kernel reports an exit only to the parent, so other processes are checked regularly. */
+  /** Checks regularly whether processes have exited: the kernel reports that only to the parent. */
   async #look(): Promise<void> {
     const before = this.#seen;
     try {
@@ -385,7 +385,7 @@ class Starter implements LocalStarter {
     if (this.#subscribers.size > 0) this.#watch = this.#clock.after(watchMs, () => void this.#look());
   }
 
-  /** A directory or an unreadable file in the place of an output file would prevent the start. */
+  /** Sets aside a directory or an unreadable file in the place of an output file, which would prevent the start. */
   async #makeWay(name: string): Promise<void> {
     for (const path of outputs.map((ending) => this.#file(name, ending))) {
       try {

@@ -95,7 +95,7 @@ export class TransientUnits {
     return `photoncloud-${name}${this.#ending}`;
   }
 
-  /** The directories of the unit's cgroup; empty once the unit has ended, and for a detached process. */
+  /** Returns the directories of the unit's cgroup; empty once the unit has ended, and for a detached process. */
   groups(spec: Named): string[] {
     return hierarchies.map((one) => this.#group(one, spec)).filter((group) => existsSync(group));
   }
@@ -104,7 +104,7 @@ export class TransientUnits {
     return oomKillsIn(this.groups(spec));
   }
 
-  /** The processes of the app, without the helpers that pass on its last output and save its exit code. `leader`: its first process. */
+  /** Lists the app's processes, without the helpers that pass on its last output and save its exit code. `leader`: its first process. */
   members(spec: Named, leader: number | undefined): number[] {
     const isOfRoot = (pid: number): boolean => /^Uid:\s+0\s/m.test(textOf(`/proc/${pid}/status`));
     return membersOf(this.groups(spec)).filter((pid) => {
@@ -113,7 +113,7 @@ export class TransientUnits {
     });
   }
 
-  /** Undefined unless the run with this token has ended in this boot. */
+  /** Returns how the run with this token ended; undefined unless it has ended in this boot. */
   endOf(name: string, token: string): UnitEnd | undefined {
     const path = this.#file(name, 'end');
     const [, run, status = '', kills = '0'] = /^(\w+) (\w*) (\d*)\n$/.exec(textOf(path)) ?? [];
@@ -176,7 +176,7 @@ export class TransientUnits {
     }
   }
 
-  /** systemd stops the units of a journal namespace after its last app, and refuses new apps until they have stopped. */
+  /** Calls systemd-run, and retries while systemd stops the journal namespace after its last app: it refuses new apps until then. */
   async #systemdRun(args: readonly string[]): Promise<string> {
     for (const until = this.#clock.monotonic() + setupTimeoutMs; ; await this.#clock.sleep(retryMs)) {
       try {
@@ -213,7 +213,7 @@ export class TransientUnits {
     ];
   }
 
-  /** Its standard error is a file, with its pid and then `doneLine` or why it failed. */
+  /** Returns the script that starts the app. Its standard error is a file, with its pid and then `doneLine` or why it failed. */
   #startScript({ exitFile, launch, spec }: UnitRun): string {
     const { isSandboxed, keepExit, name, uid = 0 } = spec;
     const pipe = commandLine([this.#file(name, 'pipe')]);
@@ -238,7 +238,7 @@ export class TransientUnits {
     ].join('\n');
   }
 
-  /** systemd ignores a limit whose controller is missing, and limits swap only with version 2. */
+  /** Returns shell lines that enforce the limits: systemd ignores one without its controller, and limits swap only with version 2. */
   #limitSteps(spec: ProcessSpec): string[] {
     const { cpuMillicores, memoryBytes } = spec;
     const need = (controller: string, ofVersion1: string): string =>
@@ -251,7 +251,7 @@ export class TransientUnits {
     ];
   }
 
-  /** The cgroup, with its count of killed processes, ends with the unit. */
+  /** Returns the script that saves the exit status and the count of killed processes, whose cgroup ends with the unit. */
   #stopScript({ spec, token }: UnitRun): string {
     const counts = [`${this.#group('', spec)}/memory.events`, `${this.#group('memory', spec)}/memory.oom_control`];
     return [

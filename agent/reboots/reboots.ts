@@ -11,7 +11,7 @@ import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 
 type RebootsOptions = Pick<AgentInterfaces, 'facts' | 'log' | 'policy' | 'reboot'> & { onRefused: () => void };
 
-/** Only the agent that systemd starts at each boot may do this: any other would not return, such as one of `dev` or of a test. */
+/** Reboots, if this is the agent that systemd starts at each boot: any other would not return, such as one of `dev` or of a test. */
 export async function rebootMachine(): Promise<void> {
   const pid = hasSystemd() ? await systemctl('show', '--property=MainPID', '--value', 'photoncloud-agent.service') : '';
   if (Number(pid) !== process.pid) throw new Error('it does not run as photoncloud-agent.service');

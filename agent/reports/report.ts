@@ -127,14 +127,14 @@ export class Reporter {
     });
   }
 
-  /** A session begins: reads all records and reports again, and confirms them with a heartbeat. */
+  /** Forgets all reports when a session begins, so that they are read again and confirmed with a heartbeat. */
   forget(): void {
     this.#instances.clear();
     this.#node = undefined;
     this.#heartbeatAtMs = 0;
   }
 
-  /** Called if a watched key has changed. The writer of an assignment may have changed the instance's record too. */
+  /** Forgets an instance's report if its assignment has changed: the writer may have changed the instance's record too. */
   noteChange(key: string): void {
     const parsed = parseKey(this.#options.clusterId, key);
     if (parsed?.kind === 'assignment') this.#instances.delete(`${parsed.ids['service']}/${parsed.ids['instance_id']}`);
@@ -182,7 +182,7 @@ export class Reporter {
     if (isComplete && (await this.#write(view, fence, await this.#nodeWrite(view)))) this.#awaitDue();
   }
 
-  /** Only the end of a report knows when the next one is due: the pass that offered the view may have ended long before. */
+  /** Sets the timer for the next report. Call at the end of a report: the pass that offered the view may have ended long before. */
   #awaitDue(): void {
     const { clock, onDue } = this.#options;
     const dueMs = Math.min(this.#conditionsHeld ? this.#conditionsAtMs() : this.#heartbeatAtMs, this.#steadyAtMs, this.#heldUntilMs);
@@ -234,7 +234,7 @@ export class Reporter {
     return this.#parse(kind, (await this.#options.store.get(key)).kv);
   }
 
-  /** An unreadable report is written again. */
+  /** Parses a report. An unreadable one has no record, and is written again. */
   #parse<K extends ReportKind>(kind: K, kv: KeyValue | undefined): Last<RecordByKind[K]> {
     return { kv, record: parseRecord(this.#options.clusterId, kind, kv) };
   }
@@ -340,7 +340,7 @@ export class Reporter {
     return steady;
   }
 
-  /** When the node's conditions alone may be written again. */
+  /** Returns when the node's conditions alone may be written again. */
   #conditionsAtMs(): number {
     return this.#nodeWrittenAtMs + conditionsEveryMs;
   }
@@ -370,7 +370,6 @@ export class Reporter {
   }
 }
 
-/** The value under a key after the own write. */
 function written(key: string, value: string, modRevision: number): KeyValue {
   return { key, value, modRevision, createRevision: modRevision, version: 1, lease: '0' };
 }

@@ -22,7 +22,7 @@ export interface SecretCacheOptions {
   policy: Pick<LocalPolicy, 'rules'>;
 }
 
-/** The three together can be too long for the name of a file. */
+/** Returns a hash as the file name of a version: scope, name and version together can be too long. */
 const fileOf = ({ name, scope, version }: SecretVersionId): string => sha256Hex(`${scope}/${name}/${version}`).slice(0, 32);
 
 export class SecretCache implements Part {
@@ -58,7 +58,7 @@ export class SecretCache implements Part {
     return [...this.#values.values()].map(({ id }) => id);
   }
 
-  /** For a version that `list` has named. */
+  /** Returns the value of a version that `list` has named. */
   get(id: SecretVersionId): Buffer {
     const found = this.#values.get(fileOf(id));
     if (!found) throw new PhotonError('internal', `the agent no longer has version ${id.version}`, { where: secretTitle(id) });

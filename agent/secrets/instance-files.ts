@@ -24,7 +24,7 @@ export class InstanceFiles {
     this.#cache = cache;
   }
 
-  /** By `service/instance`. `full`: also notices changes by other programs. */
+  /** Returns the written secrets by `service/instance`. `full`: also notices changes by other programs. */
   async view(full: boolean): Promise<ReadonlyMap<string, WrittenSecrets>> {
     if (this.#known && !full) return this.#known;
     const [found, changes] = [new Map<string, WrittenSecrets>(), this.#changes];
@@ -33,7 +33,7 @@ export class InstanceFiles {
     return found;
   }
 
-  /** Throws `process_failed`. */
+  /** Writes the secrets of an instance. Throws `process_failed`. */
   async write(action: Write): Promise<void> {
     const { after, during, files, instance, isContainer, isNew, scope, service, user, uses } = action;
     const name = `${service}/${instance}`;
@@ -90,7 +90,6 @@ export class InstanceFiles {
 
 const temporaryIn = (directory: string): { temporary: string } => ({ temporary: `${directory}/new` });
 
-/** The outermost first. */
 function parentsOf(path: string): string[] {
   const parent = dirname(path);
   return parent === '.' ? [] : [...parentsOf(parent), parent];

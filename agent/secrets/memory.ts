@@ -21,7 +21,7 @@ const othersMayRead = 0o004;
 
 const isInMemory = (directory: string): boolean => existsSync(directory) && statfsSync(directory).type === tmpfsType;
 
-/** The directory has the same path after a boot, as containers keep their mounts. */
+/** Opens the directory. It has the same path after a boot, as containers keep their mounts. */
 export function openMemoryFiles(dataDir: string): MemoryFiles {
   const uid = process.getuid?.() ?? 0;
   const prefix = memoryPrefixes[uid === 0 && isInMemory('/run') ? 0 : 1];
@@ -85,7 +85,7 @@ async function write(path: string, content: Buffer, file: MemoryFile): Promise<v
   if (temporary !== undefined) await rename(temporary, path);
 }
 
-/** The owner does not matter for a file that everyone may read. */
+/** Sets the owner of a file. A refusal does not matter if everyone may read it. */
 async function setOwner(handle: FileHandle, { gid = -1, mode, uid = -1 }: MemoryFile): Promise<void> {
   await handle.chown(uid, gid).catch((thrown: NodeJS.ErrnoException) => {
     if (thrown.code !== 'EPERM') throw thrown;

@@ -23,14 +23,14 @@ export class AgentIdentity implements Part {
     this.#options = options;
   }
 
-  /** Throws PhotonError `invalid_config` if data_dir belongs to another node. */
+  /** Reads the agent's address and uid. Throws `invalid_config` if data_dir belongs to another node. */
   async start(): Promise<void> {
     const { addresses, storeEndpoints, files, paths, random, clusterId, nodeId } = this.#options;
     this.#address = await currentAddress(addresses, storeEndpoints());
     this.#uid = await agentUid(files, paths, random, { clusterId, nodeId });
   }
 
-  /** As the liveness record states it. */
+  /** Returns the identity for the liveness record. */
   liveness(): Omit<Liveness, 'session'> {
     const { facts, version } = this.#options;
     const address = this.#address;

@@ -101,7 +101,6 @@ export class DesiredStateReader {
     this.#loadedAtMs = this.#options.clock.monotonic();
   }
 
-  /** The current desired state. */
   read(mirror: Mirror): StoreReading {
     const { clusterId, nodeId, environment } = this.#options;
     const live = mirror.state() === 'live';
@@ -163,7 +162,7 @@ export class DesiredStateReader {
     this.#keptStore = { memory, format: this.#meta?.format, atMs: monotonicMs };
   }
 
-  /** The apps of a deleted node run elsewhere. */
+  /** Checks whether the saved state may be used without the store. Not on a deleted node: its apps run elsewhere. */
   async #mayUseSaved(): Promise<boolean> {
     const { clock, isRefused } = this.#options;
     if (!this.#desired || this.#nodeGoneAtMs !== undefined || clock.monotonic() - this.#loadedAtMs < bootPatienceMs) return false;
@@ -186,7 +185,7 @@ export class DesiredStateReader {
     return parsed;
   }
 
-  /** The cluster's record. If it is unreadable, the last valid version counts. */
+  /** Returns the cluster's record. If it is unreadable, the last valid version counts. */
   #cluster(meta: Read | undefined, trusted: boolean): ClusterMeta | undefined {
     if (!meta) return undefined;
     const { kv, parsed } = meta;
@@ -206,7 +205,7 @@ export class DesiredStateReader {
     return this.#meta;
   }
 
-  /** Why the store is not trusted, or undefined if it is. */
+  /** Returns why the store is not trusted, or undefined if it is. */
   #check(mirror: Mirror, node: Read | undefined): StoreRefusal | undefined {
     const { clusterId, log } = this.#options;
     const view = viewOfStore(clusterId, mirror.revision, (key) => this.#record(mirror, key)?.parsed);
@@ -223,7 +222,7 @@ export class DesiredStateReader {
     return refusal;
   }
 
-  /** A revoked certificate confirms the deletion. If the node's record is missing by mistake, the certificate is still valid. */
+  /** Checks whether the node is deleted, which a revoked certificate confirms. If its record is missing by mistake, that is still valid. */
   #isNodeDeleted(isGone: boolean): boolean | undefined {
     const { clock, isBarred } = this.#options;
     this.#nodeGoneAtMs = isGone ? (this.#nodeGoneAtMs ?? clock.monotonic()) : undefined;

@@ -23,7 +23,7 @@ export class NodeRecords implements Part {
     this.#options = options;
   }
 
-  /** Throws PhotonError `internal` before `start`. */
+  /** Returns the mirror of the records. Throws `internal` before `start`. */
   get mirror(): Mirror {
     if (!this.#mirror) throw new PhotonError('internal', "could not read the node's records: the agent has not started");
     return this.#mirror;

@@ -35,12 +35,12 @@ export class NodeSession implements Part {
     this.#options = options;
   }
 
-  /** Undefined before the store is trusted, and after the deletion of the node. */
+  /** Returns the session; undefined before the store is trusted, and after the deletion of the node. */
   get current(): Session | undefined {
     return this.#session;
   }
 
-  /** Call in each pass. Begins or ends the session, and returns the reading that the agent may act on. */
+  /** Begins or ends the session, and returns the reading that the agent may act on. Call in each pass. */
   confirm(reading: StoreReading): StoreReading {
     this.#meta = reading.meta;
     if (reading.nodeDeleted) this.#leave();

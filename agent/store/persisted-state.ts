@@ -29,7 +29,7 @@ interface KnownAgent {
   owner: Owner;
 }
 
-/** The agent of this directory; undefined if it has none yet, or if its file is unreadable. */
+/** Returns the agent of this directory; undefined if it has none yet, or if its file is unreadable. */
 export async function readAgent(files: Files, paths: AgentPaths): Promise<KnownAgent | undefined> {
   return parseAgent((await files.read(paths.uid)) ?? '');
 }
@@ -41,8 +41,8 @@ function parseAgent(text: string): KnownAgent | undefined {
 }
 
 /**
- * The id of this agent, created at its first start. Throws `invalid_config` if the directory belongs to another node: two agents would
- * share a lease and stop each other's sidecar and Caddy.
+ * Returns the id of this agent, created at its first start. Throws `invalid_config` if the directory belongs to another node: two agents
+ * would share a lease and stop each other's sidecar and Caddy.
  */
 export async function agentUid(files: StateFiles, paths: AgentPaths, random: Random, self: Owner): Promise<string> {
   // There is a copy, because the store refuses an agent with a new id until the previous lease has expired.
@@ -83,7 +83,7 @@ export async function readKnownStore(files: StateFiles, paths: AgentPaths): Prom
   return { memory, ...(meta.ok && { meta: meta.record }) };
 }
 
-/** The last known endpoints of the store, or the configured ones if the operator has changed those since. */
+/** Returns the last known endpoints of the store, or the configured ones if the operator has changed those since. */
 export async function readStorePlace(files: StateFiles, paths: AgentPaths, configured: readonly string[]): Promise<readonly string[]> {
   return savedEndpoints(await files.readAs(paths.storePlace, asJson), configured);
 }
@@ -101,7 +101,7 @@ export function writeKnownStore(files: Files, paths: AgentPaths, { memory, meta 
   return files.write(paths.store, `${JSON.stringify({ ...memory, meta })}\n`, 0o600);
 }
 
-/** The last desired state, and whether it is from this boot. */
+/** Returns the last desired state, and whether it is from this boot. */
 export async function readDesiredState(
   files: StateFiles,
   paths: AgentPaths,
@@ -121,7 +121,7 @@ export async function readDesiredState(
   return { desired: joined, sameBoot: value?.boot_id === bootId };
 }
 
-/** The content of the file. Like the store, it has each run spec once. */
+/** Returns the content of the file. Like the store, it has each run spec once. */
 export function desiredStateText(bootId: string, whole: DesiredState): string {
   const runs: Record<string, Run> = {};
   const desired = withEach(whole, (one) => {
@@ -133,7 +133,7 @@ export function desiredStateText(bootId: string, whole: DesiredState): string {
   return `${JSON.stringify({ boot_id: bootId, desired, runs } satisfies KeptDesiredState)}\n`;
 }
 
-/** `text`: from `desiredStateText`. */
+/** Writes a text from `desiredStateText`. */
 export function writeDesiredState(files: Files, paths: AgentPaths, text: string): Promise<void> {
   return files.write(paths.desired, text, 0o600);
 }

@@ -39,7 +39,7 @@ export class SavedState implements Part {
     }
   }
 
-  /** `disk_full`, if the last write failed for that reason. */
+  /** Returns the condition `disk_full` if the last write failed for that reason. */
   conditions(): ConditionView[] {
     return this.#diskFull === undefined ? [] : [{ type: 'disk_full', ...explain('disk_full', { problem: this.#diskFull }) }];
   }

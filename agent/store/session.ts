@@ -29,18 +29,18 @@ export interface SessionOptions extends BasePorts {
 }
 
 export interface Session {
-  /** Guard for every write; undefined while there is no session. */
+  /** Returns the guard for every write; undefined while there is no session. */
   guard(): Guard | undefined;
-  /** Called after a write was refused by its guard: checks whether the session still exists. */
+  /** Checks whether the session still exists. Call after its guard has refused a write. */
   recheck(): void;
   /**
-   * Called with the mirrored record and its store revision. If another program has changed or deleted the record, the agent checks its
-   * session again.
+   * Takes the mirrored record and its store revision. If another program has changed or deleted the record, the agent checks its session
+   * again.
    */
   seen(kv: KeyValue | undefined, revision: number): void;
-  /** Why there is no session yet, as text. */
+  /** Returns why there is no session yet, as text. */
   waitsFor(): string | undefined;
-  /** Called while the store is trusted: begins a session that had to wait for that. */
+  /** Begins a session that had to wait for a trusted store. Call while the store is trusted. */
   proceed(): void;
   /** Ends the session. Unless it is revoked, the lease and the record stay for the next run. */
   close(options: { revoke: boolean }): Promise<void>;
@@ -149,7 +149,7 @@ class AgentSession implements Session {
     }
   }
 
-  /** mod_revision of the own record; undefined if it can't be written now. */
+  /** Writes the own liveness record, and returns its mod_revision; undefined if it can't be written now. */
   async #establish(lease: string, ours: Guard): Promise<number | undefined> {
     const { store, clock, key, nodeKey, identity, log, ttlS, onCopy } = this.#options;
     const [{ kv }, { kv: node }] = await Promise.all([store.get(key), store.get(nodeKey)]);
@@ -231,7 +231,7 @@ function nameOf({ agent_uid: uid, machine_id: machine, address, boot_id: boot }:
   return `agent ${uid} on machine ${machine} (${address === undefined ? '' : `address ${address}, `}boot ${boot})`;
 }
 
-/** The fields that identify an agent, also from records of later versions. */
+/** Returns the fields that identify an agent, also from records of later versions. */
 function readHolder(kv: KeyValue): Holder | undefined {
   try {
     const { session, agent_uid, machine_id, boot_id, address, claims } = (JSON.parse(kv.value) ?? {}) as Partial<Liveness>;

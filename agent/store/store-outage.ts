@@ -45,7 +45,6 @@ export class OutageTimer {
     this.#contactMs -= Math.max(0, kept.for_ms) + Math.max(0, clock.now() - kept.at);
   }
 
-  /** The current values. */
   measure(trusted: boolean, mirror: Pick<Mirror, 'state' | 'lastContactAt'>): NodeSnapshot['storeOutage'] {
     const now = this.#options.clock.monotonic();
     if (trusted) this.#contactMs = now;

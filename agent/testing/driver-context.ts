@@ -19,7 +19,7 @@ interface Place {
   startsUnits?: boolean;
 }
 
-/** The context of one run of an agent. */
+/** Returns the context of one run of an agent. */
 export function driverContextOf({ clusterId, dataDir, docker, nodeId, startsUnits = false }: Place): DriverContext {
   const usual = configOf(nodeId, { data_dir: dataDir });
   const config = { ...usual, cluster: { ...usual.cluster, cluster_id: clusterId }, docker: { ...usual.docker, ...docker } };

@@ -10,9 +10,9 @@ import type { DriverName } from '#model/core/generated.ts';
 
 /** What the suite needs from the test of an engine. */
 export interface EngineUnderTest {
-  /** The engine of a node. A second call with the same id returns another agent's view of the same machine. */
+  /** Returns the engine of a node. A second call with the same id returns another agent's view of the same machine. */
   engine(nodeId: string): Engine;
-  /** A spec that runs an app on a free port. */
+  /** Returns a spec that runs an app on a free port. */
   spec(nodeId: string, instance: string): Promise<UnitSpec>;
   /** Occupies the port of a spec with a foreign program. */
   occupy(spec: UnitSpec): Promise<() => Promise<void>>;
@@ -24,7 +24,7 @@ export interface EngineUnderTest {
   answering(spec: UnitSpec): Promise<void>;
   /** Ends the unit's app from outside, like a crash. */
   crash(unit: Unit): Promise<void>;
-  /** An app that only SIGKILL ends. */
+  /** Returns an app that only SIGKILL ends. */
   deaf(spec: UnitSpec): UnitSpec;
   /** An image on which no other one is built; default: that of the specs. */
   image?: string;
@@ -32,7 +32,7 @@ export interface EngineUnderTest {
 
 /** What the suite needs from the test of a real driver. */
 export interface DriverUnderTest extends EngineUnderTest {
-  /** The whole driver of `node-1`. */
+  /** Returns the whole driver of `node-1`. */
   driver(): Driver;
   /** A POSIX shell that apps and the commands beside them can run, such as `['/bin/sh']`. */
   shell: readonly string[];

@@ -5,15 +5,15 @@ import type { Launch, ProcessSpec, ProcessStarter } from '#platform/ports.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 
 export interface StarterUnderTest {
-  /** The starter of a new agent on the same machine. */
+  /** Returns the starter of a new agent on the same machine. */
   starter(): ProcessStarter;
-  /** A program that runs until it is stopped. */
+  /** Returns a program that runs until it is stopped. */
   spec(name: string): ProcessSpec;
   until(what: string, condition: () => Promise<boolean>): Promise<void>;
   finish<T>(work: Promise<T>): Promise<T>;
   /** Starts the next process, as the running process does during a replacement. */
   begin(launch: Launch): Promise<void>;
-  /** SIGKILL from outside. */
+  /** Kills a process from outside, with SIGKILL. */
   crash(name: string, pid: number): void;
   /** Simulates a reboot, as far as a starter can notice it. */
   reboot?(): void;

@@ -104,7 +104,7 @@ export class Bed {
     this.setController(true);
   }
 
-  /** Without a controller, no record changes except the agents' reports. */
+  /** Turns the simulated controller on or off. Without it, no record changes except the agents' reports. */
   setController(isOn: boolean): void {
     this.#controller?.cancel();
     this.#controller = isOn ? this.#copyReports() : undefined;

@@ -21,7 +21,7 @@ export class Archives {
     this.#directory = directory;
   }
 
-  /** The file of an archive; undefined if this node does not have it. */
+  /** Returns the file of an archive; undefined if this node does not have it. */
   async find(named: Named): Promise<string | undefined> {
     const path = this.#pathOf(named);
     return (await stat(path).catch(() => undefined)) && path;

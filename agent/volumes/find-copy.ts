@@ -79,7 +79,7 @@ async function hasMatch(path: string, search: readonly string[]): Promise<boolea
   return found?.status === 0 ? false : undefined;
 }
 
-/** Beside the directory of a named volume: no container sees it, and it is deleted and copied with the volume. */
+/** Returns the path of the identity, beside a named volume's directory: no container sees it, and it is deleted and copied with that. */
 function fileOf(directory: string): string {
   return join(directory, '../photoncloud-copy');
 }
@@ -99,7 +99,7 @@ export async function identityBeside(directory: string, identifies: boolean): Pr
   }
 }
 
-/** After a power cut, the disk must have each identity that the agent has reported. */
+/** Creates an identity and syncs it: after a power cut, the disk must have each one that the agent has reported. */
 async function writeIdentity(file: string): Promise<void> {
   await writeFile(file, randomBytes(8).toString('hex'), { flag: 'wx' }).catch(() => undefined);
   for (const path of [file, dirname(file)]) {

@@ -64,7 +64,7 @@ function isRemoved(one: LocalInstance): boolean {
   return isLeaving(one) && one.unit.known && one.unit.value === undefined;
 }
 
-/** Most apps write before they are ready. */
+/** Returns a text that changes with the state and readiness of an instance: most apps write before they are ready. */
 function stateOf({ memory, unit }: LocalInstance): string {
   return `${unit.known && unit.value?.state} ${memory.probe?.ready}`;
 }

@@ -126,7 +126,7 @@ export class Alerts {
     await this.#save(progress);
   }
 
-  /** An invalid state is replaced: an alert too many is better than none. */
+  /** Loads the state of a channel. An invalid one is replaced: an alert too many is better than none. */
   async #load(term: object, name: string): Promise<Progress> {
     const { clock, clusterId, store } = this.#options;
     const { kv } = await store.get(keyOf(clusterId, 'alert-state', name));
@@ -137,7 +137,7 @@ export class Alerts {
     return progress;
   }
 
-  /** Whether this controller may send what the state has. */
+  /** Saves the state, and returns whether this controller may send its alerts. */
   async #save(progress: Progress): Promise<boolean> {
     const { clusterId, store } = this.#options;
     const { saved, state, term } = progress;

@@ -20,7 +20,7 @@ export interface Delivery {
 
 const timeoutMs = 30_000;
 
-/** Why the alert did not arrive; undefined if the receiver has confirmed it. Never rejects. */
+/** Sends an alert, and returns why it did not arrive; undefined if the receiver has confirmed it. Never rejects. */
 export async function sendAlert(delivery: Delivery): Promise<string | undefined> {
   const { alert, channel, clusterId } = delivery;
   try {

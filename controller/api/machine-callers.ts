@@ -58,7 +58,7 @@ export class MachineCallers {
     this.#failures = new FailureLimit({ clock: options.clock, burst: 20, refillMs: 3000, maxAddresses: 4096 });
   }
 
-  /** Id of the node that a connection belongs to, if that is certain now. Its requests are checked again. */
+  /** Returns the id of the node that a connection belongs to, if that is certain now. Its requests are checked again. */
   nodeOf(socket: TLSSocket): string | undefined {
     return unlessThrown(() => this.callerOf(socket, true).nodeId);
   }
@@ -97,8 +97,7 @@ export class MachineCallers {
   }
 
   /**
-   * Id of the CA that signed this certificate. Cached, as finding it costs as much as a signature, and nodes use the same certificate for
-   * weeks.
+   * Returns the id of the CA that signed this certificate. Cached: finding it costs a signature, and nodes keep a certificate for weeks.
    */
   #issuerOf(leaf: Buffer, fingerprint: string): string | undefined {
     const known = this.#issuers.get(fingerprint);
@@ -111,7 +110,6 @@ export class MachineCallers {
     return found;
   }
 
-  /** The log for the lines about a request. */
   logOf(request: FastifyRequest): Log {
     return this.#options.log.child({ request_id: request.id, remote: remoteOf(request) });
   }
@@ -153,7 +151,7 @@ export class MachineCallers {
   }
 }
 
-/** The response for a node with a revoked certificate, which must join again. A secured store no longer lets it read the reason. */
+/** Returns the response for a node with a revoked certificate, which must join again. A secured store no longer lets it read the reason. */
 function joinAgain(nodeId: string, reason: string | undefined): object {
   const next = `To have this machine join again: photoncloud-ctl node token create --node ${nodeId} --replace`;
   const message =

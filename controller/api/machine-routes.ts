@@ -171,7 +171,7 @@ export class MachineRoutes {
     return { status: 200, body: { ...identity, ...this.#facts(), ...(wireguard && { wireguard }) } };
   }
 
-  /** A node asks for the store if it can't reach it, as when a firewall does not know its address. The answer must not wait for the store. */
+  /** Records a node's source address in the background: a node asks if it can't reach the store, as when a firewall lacks its address. */
   #noteSource(nodeId: string, request: FastifyRequest): void {
     const { known, store } = this.#options;
     const node = known.node(nodeId);
@@ -204,7 +204,7 @@ export class MachineRoutes {
     return { status: 200, body: { ...certificate, controllers: known.controllers() } satisfies CertificateAnswer };
   }
 
-  /** The node learns the cause of a failure, as people read it in the reason of its instance or route. */
+  /** Answers a request for secrets. The node learns the cause of a failure, as users read it in the reason of its instance or route. */
   async #secrets<R extends object>(
     { nodeId, spiffeId: actor }: NodeCaller,
     asked: R,
@@ -241,7 +241,7 @@ export class MachineRoutes {
     return reply.sent ? reply : send(reply, answer);
   }
 
-  /** The node is the actor: it states who the person is, and could state anything. */
+  /** Audits a debug session. The node is the actor: it states who the user is, and could state anything. */
   async #debugged({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
     const { clusterId, store } = this.#options;
     const { command, instance_id: instance, service, user } = bodies.readDebugReport(body);
@@ -251,14 +251,14 @@ export class MachineRoutes {
     return this.#record({ actor, action: 'debug_requested', subject: `instance/${service}/${instance}`, reason: `${user}: ${command}` });
   }
 
-  /** As above: the node is the actor. */
+  /** Audits the deletion of a volume, with the node as the actor. */
   async #volumeDeleted({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
     const { user, volume } = bodies.readVolumeReport(body);
     if (this.#asked.fail(nodeId) === 'limited') return limited;
     return this.#record({ actor, action: 'volume_delete_requested', subject: `volume ${volume} on ${nodeId}`, reason: user });
   }
 
-  /** As above: the node is the actor. */
+  /** Audits the push of an image, with the node as the actor. */
   async #pushed({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
     const { image, name, user } = bodies.readPushReport(body);
     if (this.#asked.fail(nodeId) === 'limited') return limited;

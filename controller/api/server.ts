@@ -123,7 +123,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   };
 }
 
-/** The cached records, whose CAs reach the CA directory. */
+/** Follows the cluster's records in a cache, and passes its CAs to the CA directory. */
 function followCluster(options: ApiOptions): ClusterCache {
   const { clock, log } = options;
   const authorityWatch = new AuthorityWatch(options);
@@ -147,7 +147,7 @@ function isOlderFormat(refusal: StoreRefusal | undefined): boolean {
   return refusal?.code === 'unsupported_format' && refusal.details.format < refusal.details.supported;
 }
 
-/** Other programs show this reason, so it can't speak of "this program". */
+/** Explains why the store is not trusted. Other programs show this reason, so it can't speak of "this program". */
 function explainDistrust(refusal: StoreRefusal): Controller['distrust'] {
   return explainReason(
     refusal.code === 'unsupported_format' ? withDetails(refusal, { program: `the controller on ${hostname()}` }) : refusal,

@@ -118,7 +118,7 @@ function s3Of({ location, region }: BackupStorage) {
   return { before: [], remote: [...flags.map((flag) => `--s3-${flag}`), `:s3:${pathname.slice(1)}`] };
 }
 
-/** rclone chooses the type of the host key itself. So OpenSSH first asks the server, which the pinned key identifies, for its other keys. */
+/** Returns the settings for SFTP. rclone chooses the host key's type, so OpenSSH first asks the pinned server for its other keys. */
 function sftpOf({ host_key: hostKey = '', location }: BackupStorage) {
   const url = new URL(location);
   const port = url.port || 22;

@@ -79,7 +79,7 @@ export class Repository {
     }
   }
 
-  /** Records and users name a backup by eight digits, which a node could match by trial. */
+  /** Throws if another snapshot has the same first eight digits: records and users name a backup by them, and a node could match them. */
   async #checkShortId(id: string): Promise<void> {
     const files = JSON.parse(String(await contentOf(await list(this.#appendOnly, 'snapshots')))) as { name: string }[];
     if (files.some(({ name }) => name !== id && name.startsWith(id.slice(0, 8)))) throw denied('another snapshot has this short id');

@@ -15,26 +15,26 @@ import { openMirror } from '#store/mirror.ts';
 
 export interface ClusterCache {
   environment(): ClusterMeta['environment'] | undefined;
-  /** A guard that holds only in a store of this cluster; undefined if the store's cluster is another one or unknown. */
+  /** Returns a guard that holds only in a store of this cluster; undefined if the store's cluster is another one or unknown. */
   ofOurStore(): Guard | undefined;
-  /** API addresses of the live controllers, in the order of their ids. */
+  /** Returns the API addresses of the live controllers, in the order of their ids. */
   controllers(): string[];
   liveControllers(): Controller[];
   masterKeys(): Entry<MasterKeys> | undefined;
   /** Calls the handler after each change of these two. */
   onKeysChange(handler: () => void): void;
   node(nodeId: string): Entry<Node> | undefined;
-  /** The addresses from which the nodes connect, sorted. */
+  /** Returns the addresses from which the nodes connect, sorted. */
   nodeAddresses(): string[];
   /** Calls the handler after each change of these addresses. */
   onAddressesChange(handler: () => void): void;
   /** Certificates that are refused now. */
   readonly revoked: { has(fingerprint: string): boolean };
-  /** The record that revokes a certificate, now or later. */
+  /** Returns the record that revokes a certificate, now or later. */
   revocation(fingerprint: string): KeyValue | undefined;
-  /** Why an operator has barred this service from certificates on that node; undefined if it is not barred. */
+  /** Returns why an operator has barred this service from certificates on that node; undefined if it is not barred. */
   barred(subject: string, nodeId: string): string | undefined;
-  /** The record of a revoked certificate; undefined if there is none, or only an invalid one. */
+  /** Returns the record of a revoked certificate; undefined if there is none, or only an invalid one. */
   revocationOf(fingerprint: string): RevokedCertificate | undefined;
   close(): void;
 }

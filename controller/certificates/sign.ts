@@ -67,8 +67,8 @@ export class Signing {
   }
 
   /**
-   * Throws `api_denied` if the caller may not have the certificate, `certificate_invalid` or `too_large` for its request, store_* if it
-   * cannot be decided now.
+   * Signs a certificate. Throws `api_denied` if the caller may not have the certificate, `certificate_invalid` or `too_large` for its
+   * request, store_* if it cannot be decided now.
    */
   async sign(ask: SigningRequest): Promise<Signed> {
     const { clusterId, known } = this.#options;
@@ -214,13 +214,13 @@ export function revocationWrite(
   return { key, value: encodeRecord(record), expect: existing?.modRevision ?? 0 };
 }
 
-/** A request may name its subject or nothing: a caller that asks for another name gets no certificate at all. */
+/** Throws if a request names anything but its subject: such a caller gets no certificate at all. */
 export function refuseForeignNames({ askedNames }: CertificateRequest, subject: string): void {
   const foreign = [...askedNames.uris.filter((uri) => uri !== subject), ...askedNames.dns, ...askedNames.ips];
   if (foreign.length + askedNames.others > 0) throw denied(`the certificate request asks for names other than ${subject}`);
 }
 
-/** Whether it was written; false if the caller must decide again. Throws other errors. */
+/** Checks whether it was written; false if the caller must decide again. Throws other errors. */
 export function isDone(outcome: Outcome): boolean {
   if (outcome.status === 'failed') throw outcome.error;
   return outcome.status === 'done';

@@ -78,7 +78,7 @@ export class AuthorityWatch {
     log.warn({ key }, 'could not read the record of the authorities; the previous CA keeps signing. Fix the record, or delete it');
   }
 
-  /** The CA of the latest certificate on record. */
+  /** Returns the CA of the latest certificate on record. */
   async #latestIssuer(): Promise<string | undefined> {
     const { store, clusterId } = this.#options;
     const prefixes = [prefixOf(clusterId, 'service-certificate'), prefixOf(clusterId, 'node-certificate')];

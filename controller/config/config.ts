@@ -42,7 +42,7 @@ const flags = [
   ['--log-level <level>', 'debug, info, warn or error', 'log', 'level'],
 ] as const;
 
-/** `args`: without the program's name. Undefined if the command line only asks for help or the version. */
+/** Reads the settings; undefined if the command line only asks for help or the version. `args`: without the program's name. */
 export async function readSettings(args: readonly string[]): Promise<ControllerSettings | undefined> {
   const command = new Command('photoncloud-controller')
     .description('place services on nodes, roll out revisions, admit machines and sign their certificates')

@@ -38,7 +38,7 @@ export async function bundleDashboard(): Promise<{ files: DashboardFiles; metafi
   return { files: Object.fromEntries(await Promise.all(packed)), metafile };
 }
 
-/** Names all files of the first page, so that a browser loads them together. */
+/** Renders the page. It names all files of the first view, so that a browser loads them together. */
 function pageOf({ outputs }: Metafile): string {
   const [script, main] = Object.entries(outputs).find(([, { entryPoint }]) => entryPoint?.endsWith('main.tsx')) ?? [];
   const shared = main?.imports.filter(({ kind }) => kind === 'import-statement') ?? [];

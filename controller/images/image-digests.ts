@@ -62,7 +62,7 @@ export class ImageDigests {
     }
   }
 
-  /** Undefined if the registry fails: the digest is still of use. */
+  /** Returns the architectures of an image; undefined if the registry fails, as the digest is still of use. */
   async #architecturesOf(digest: string, login: ClusterLogin): Promise<string[] | undefined> {
     const known = this.#architectures;
     const found = known.get(digest) ?? (await this.#options.registries.architecturesOf(digest, login).catch(() => undefined));
@@ -71,7 +71,7 @@ export class ImageDigests {
     return found;
   }
 
-  /** `refused`: the previous answer. A fault of the registry must not release the revision. */
+  /** Asks the registry. After a fault it keeps `refused`, the previous answer: a fault must not release the revision. */
   async #answerFor({ image, ...chosen }: ImageQuestion, refused: ImageAnswer | undefined): Promise<ImageAnswer> {
     const { clock, registries, vault } = this.#options;
     const host = registryHostOf(image);

@@ -34,7 +34,7 @@ export interface BackupSteps {
   dir: string;
   /** For how many days. */
   keep: number;
-  /** Undefined if the cluster has no recovery key. */
+  /** Returns the recipient of backups; undefined if the cluster has no recovery key. */
   recipient(): Promise<string | undefined>;
   write(file: string, signal: AbortSignal): Promise<unknown>;
   copy?: (file: string, signal: AbortSignal) => Promise<unknown>;
@@ -46,9 +46,9 @@ export interface BackupOptions extends BackupSteps {
   files: Pick<Files, 'list' | 'read' | 'write' | 'remove'>;
   log: Log;
   clusterId: string;
-  /** Undefined while the store is unreachable or not trusted. */
+  /** Returns the basis of a backup; undefined while the store is unreachable or not trusted. */
   basis(): Omit<BackupBasis, 'recipient'> | undefined;
-  /** Undefined unless this controller leads: several would lock each other out of the repository. */
+  /** Returns the target; undefined unless this controller leads: several would lock each other out of the repository. */
   target(): ClusterTarget | undefined;
   onStatus(status: Status | undefined): void;
 }
@@ -130,7 +130,7 @@ async function check(
   }
 }
 
-/** The basis of a backup in these records. A drill has none, so it writes and copies no backup. */
+/** Returns the basis of a backup in these records. A drill has none, so it writes and copies no backup. */
 export function basisIn(tables: ClusterTables, caIds: string[]): Omit<BackupBasis, 'recipient'> | undefined {
   if (whyReadOnly(tables.meta?.record)) return undefined;
   const { masterKeys, nodes, revoked } = tables;

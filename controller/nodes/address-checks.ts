@@ -6,13 +6,12 @@ import type { Clock, Log } from '#platform/ports.ts';
 
 /** The network, as the controller sees it. */
 export interface NodeNetwork {
-  /** URLs of the store's members. */
   storeEndpoints(): readonly string[];
   /** Addresses of this machine. */
   ownAddresses(): readonly string[];
   /** Resolves if the server there has the key of a valid certificate of the node. Rejects otherwise, within a time limit. */
   reachAgent(nodeId: string, address: AgentAddress): Promise<void>;
-  /** Whether a machine accepts or refuses a connection there, within a time limit. */
+  /** Checks whether a machine accepts or refuses a connection there, within a time limit. */
   machineAnswers(address: AgentAddress): Promise<boolean>;
 }
 

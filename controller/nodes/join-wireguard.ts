@@ -15,7 +15,7 @@ export interface Place {
   answer: NonNullable<JoinAnswer['wireguard']>;
 }
 
-/** `endpoint`: the machine's own address. Throws `invalid_argument` and store_*. */
+/** Chooses a node's place in the mesh. `endpoint`: the machine's own address. Throws `invalid_argument` and store_*. */
 export async function placeInMesh(
   { clusterId, store }: { clusterId: string; store: Store },
   range: string,

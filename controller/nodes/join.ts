@@ -171,7 +171,7 @@ export class Joining {
     };
   }
 
-  /** The operator's decision about this machine; 'written' if it must wait; undefined if the record has changed meanwhile. */
+  /** Returns the operator's decision about this machine; 'written' if it must wait; undefined if the record has changed meanwhile. */
   async #admissionByOperator(facts: JoinFacts): Promise<AdmissionRecord | 'written' | undefined> {
     const { clusterId, store, clock } = this.#options;
     const key = keyOf(clusterId, 'waiting-machine', facts.request.machine_id);
@@ -234,7 +234,7 @@ export class Joining {
     });
   }
 
-  /** Undefined if a record has changed meanwhile: the caller must decide again. */
+  /** Admits the machine; undefined if a record has changed meanwhile, and the caller must decide again. */
   async #admit(record: AdmissionRecord, facts: JoinFacts): Promise<Joined | undefined> {
     const { clusterId, clock, store, audit } = this.#options;
     const { request, csr, keySha256, requestSha256 } = facts;
@@ -296,7 +296,7 @@ export class Joining {
     );
   }
 
-  /** Whether the node has a certificate that may still be in use. */
+  /** Checks whether the node has a certificate that may still be in use. */
   #isCertified(kv: KeyValue | undefined): boolean {
     const { clusterId, clock, known } = this.#options;
     const binding = parseRecord(clusterId, 'node-certificate', kv);
@@ -322,7 +322,7 @@ function nodeWrites(clusterId: string, kv: KeyValue | undefined, node: Node, pla
   return [...ofPeer, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
 }
 
-/** The caller of a valid token gets advice, except that it does not learn that the token is used up. */
+/** Returns the error for a refused join. The caller of a valid token gets advice, but does not learn that the token is used up. */
 function joinError(reason: JoinRefusal, nodeId: string): PhotonError {
   const again = `photoncloud-ctl node token create --node ${nodeId}`;
   const advice: Partial<Record<JoinRefusal, [message: string, next: string]>> = {

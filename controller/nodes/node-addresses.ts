@@ -9,7 +9,7 @@ import type { Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Store } from '#platform/ports.ts';
 
-/** `peers`: as in `AddressesRequest`. Leaves out those without an address. Throws store_*. */
+/** Reads the addresses of `peers` (see `AddressesRequest`), and leaves out those without one. Throws store_*. */
 export async function readAddresses(store: Store, clusterId: string, peers: readonly string[]): Promise<NodeAddress[]> {
   const read = async (key: string) => {
     const { kv } = await store.get(key);
@@ -28,7 +28,7 @@ export async function readAddresses(store: Store, clusterId: string, peers: read
   return addresses;
 }
 
-/** The node's record after a request from this address; undefined if it stays as it is. */
+/** Returns the node's record after a request from this address; undefined if it stays as it is. */
 export function withSource({ source_ip: before, ...node }: Node, remote: string): Node | undefined {
   const ip = normalizedIp(remote);
   const source = addressKindOf(remote) === 'unicast' && ip !== normalizedIp(node.ip) ? ip : undefined;

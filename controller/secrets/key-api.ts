@@ -35,7 +35,7 @@ export class KeyApi {
     this.#options = options;
   }
 
-  /** Only the key of a trusted CA can sign the name under which a controller has full access to the store. */
+  /** Checks whether the peer is a controller: only a trusted CA can sign the name under which one has full access to the store. */
   isController(socket: TLSSocket): boolean {
     const { authorities, clock, clusterId } = this.#options;
     return presentedLeaf(socket).some((der) => {
@@ -48,7 +48,7 @@ export class KeyApi {
     });
   }
 
-  /** The caller must check `isController`. */
+  /** Gives a master key to another controller. The caller must check `isController`. */
   async keyOfPeer(id: string, remote: string): Promise<{ key: string }> {
     const { key } = await this.#options.keyring.find(id);
     await this.#commit([], { actor: 'controller', action: 'master_key_sent', subject: keyTitle(id), reason: `to ${remote}` });
@@ -127,7 +127,7 @@ export class KeyApi {
     return { key_id: key.id };
   }
 
-  /** Only after a rotation: before its end, the previous master key would encrypt the new keys. */
+  /** Replaces the cluster's own keys, but only after a rotation: before its end, the previous master key would encrypt the new ones. */
   async #replaceOwn(actor: string): Promise<KeyAnswer> {
     const { record } = (await readMasterKeys(this.#options)) ?? {};
     this.#checkRotation(record, {});

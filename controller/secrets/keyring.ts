@@ -69,7 +69,7 @@ export class Keyring implements VaultKeys {
     await this.#running;
   }
 
-  /** For this controller's record. */
+  /** Returns the key ids for this controller's record. */
   reported(): string[] {
     return reportedKeys(this.#options.known.masterKeys()?.record, this.#own());
   }
@@ -176,14 +176,14 @@ export class Keyring implements VaultKeys {
     }
   }
 
-  /** After a conflict, the changed record starts the next pass. */
+  /** Writes the record with an audit entry. After a conflict, the changed record starts the next pass. */
   async #write({ key, modRevision }: Entry<MasterKeys>, record: MasterKeys, action: string, id: string): Promise<void> {
     const writes = [{ key, expect: modRevision, value: encodeRecord(record) }];
     const outcome = await this.#options.audit.commit({ writes }, [{ actor: 'controller', action, subject: keyTitle(id), result: 'done' }]);
     if (outcome.status === 'failed') throw outcome.error;
   }
 
-  /** The id proves that the answer is the key. */
+  /** Fetches a master key from other controllers. The id proves that the answer is the key. */
   async #fetch(id: string, apis: readonly string[]): Promise<MasterKey> {
     const { authorities } = this.#options;
     const { cert: certPem = '', key: keyPem = '' } = this.#certificateOf(authorities.signing());

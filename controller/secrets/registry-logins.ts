@@ -8,7 +8,7 @@ import { parsedObject } from '#registry/protocol.ts';
 
 const registries = new RegistryClient({ timeoutMs: 10_000 });
 
-/** Why the login could not be checked; undefined if the registry has accepted it. Throws `invalid_argument` if it is invalid or refused. */
+/** Tries a login, and returns why it could not; undefined if the registry accepts it. Throws `invalid_argument` if invalid or refused. */
 export async function checkLogin(isOperator: boolean, registry: string, value: Buffer): Promise<string | undefined> {
   const login = parsedObject(String(value)) ?? {};
   const problem = isRegistryHost(registry) ? passwordProblem(login) : `${registry} is not the host of a registry`;

@@ -65,12 +65,12 @@ export class SecretsApi {
     this.#written = new FailureLimit({ clock: options.clock, ...deployerRate, maxAddresses: 1 });
   }
 
-  /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
+  /** Returns the secrets of an instance. The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
   async ofInstance(nodeId: string, request: InstanceSecretsRequest): Promise<InstanceSecretsAnswer> {
     return this.#ofApp(await this.#assignment(nodeId, request));
   }
 
-  /** As `ofInstance`. */
+  /** Returns the repository's password and the app's secrets for an order. The rules of `ofInstance` apply. */
   async ofOrder(nodeId: string, { order_id: id }: BackupKeysRequest): Promise<BackupKeysAnswer> {
     const { app = {}, repository } = await this.orderOf(nodeId, id);
     return { keys: { password: await this.#options.vault.repositoryPassword(repository.path) }, ...(await this.#ofApp(app)) };
@@ -97,7 +97,7 @@ export class SecretsApi {
     return { secrets };
   }
 
-  /** As `ofInstance`. */
+  /** Returns the registry login for the image of an instance or an order. The rules of `ofInstance` apply. */
   async loginOf(nodeId: string, { registry, ...request }: LoginRequest): Promise<ClusterLogin> {
     const { vault } = this.#options;
     const assignment = await ('order_id' in request ? this.#orderedImage(nodeId, request) : this.#assignment(nodeId, request));
@@ -106,7 +106,7 @@ export class SecretsApi {
     return currentLogin(vault, registry, assignment.stack);
   }
 
-  /** The image that an order of the node names for a service. */
+  /** Returns the image that an order of the node names for a service. */
   async #orderedImage(nodeId: string, { order_id: id, service }: { service: string; order_id: string }): Promise<ImageUser> {
     const { clusterId, store } = this.#options;
     const keys = [keyOf(clusterId, 'node', nodeId), keyOf(clusterId, 'volume-order', nodeId, id), keyOf(clusterId, 'service', service)];
@@ -130,7 +130,7 @@ export class SecretsApi {
     throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
   }
 
-  /** The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
+  /** Returns the secret of a route. The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`. */
   async ofRoute(nodeId: string, asked: RouteSecretRequest): Promise<RouteSecretAnswer> {
     const { audit, clock, clusterId, store, vault } = this.#options;
     const read = async (kind: 'ingress' | 'liveness' | 'node') => (await store.get(keyOf(clusterId, kind, nodeId))).kv;
@@ -161,7 +161,7 @@ export class SecretsApi {
         });
   }
 
-  /** The caller must authenticate the person, and check the form of the request. */
+  /** Answers a user's request. The caller must authenticate the person, and check the form of the request. */
   async answer(person: Person, request: SecretsRequest | PublicKeyRequest | DigestsRequest): Promise<SecretsAnswer> {
     const { refusals, vault } = this.#options;
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };

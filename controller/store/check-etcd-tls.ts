@@ -45,7 +45,7 @@ export class EtcdTlsCheck {
     this.#watch = options.authorities.onChange(() => this.#look());
   }
 
-  /** Undefined if the store has no TLS. */
+  /** Returns which CAs the members accept and present; undefined if the store has no TLS. */
   current(): Controller['store'] {
     const members = this.#members();
     if (members.length === 0) return undefined;

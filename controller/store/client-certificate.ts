@@ -46,7 +46,7 @@ export function storeIdentity(options: StoreIdentityOptions): () => StoreIdentit
   };
 }
 
-/** Undefined for an expired CA: a store that requires certificates would refuse it, and other stores need none. */
+/** Issues the certificate; undefined for an expired CA: a store that requires certificates would refuse it, and others need none. */
 function shown(issue: () => StoreIdentity): StoreIdentity | undefined {
   return unlessThrown(issue);
 }

@@ -46,7 +46,7 @@ export class StoreIdentity {
     return this.#memory !== undefined;
   }
 
-  /** The latest mark of the store's history that was seen. */
+  /** Returns the latest mark of the store's history that was seen. */
   get mark(): HistoryMark | undefined {
     return this.#memory?.mark;
   }

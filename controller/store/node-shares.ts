@@ -20,7 +20,7 @@ import { deleteNodeKeys } from '#store/node-keys.ts';
 export interface NodeUsers {
   /** Gives exactly these nodes their permissions, in the background. Calls `onDone` after an update. */
   sync(nodes: readonly NodeClient[], onDone: () => void): void;
-  /** Whether the store is known to refuse the writes of this node. */
+  /** Checks whether the store is known to refuse the writes of this node. */
   isRefused(nodeId: string): boolean;
 }
 
@@ -45,7 +45,7 @@ export class NodeShares {
     this.#options = options;
   }
 
-  /** Call it after the tables have the changes. Returns whether a node that wrote too much may still write: call `syncUsers` at once. */
+  /** Counts changes that the tables already have. Returns whether a node that wrote too much may still write: call `syncUsers` at once. */
   apply({ changes, relisted }: ChangeSet): boolean {
     const { clock, tables, users } = this.#options;
     const how = { isWrite: !relisted, nowMs: clock.monotonic() };
@@ -62,7 +62,7 @@ export class NodeShares {
     return [...this.#over.keys()].some((id) => users?.isRefused(id) === false);
   }
 
-  /** A node with a broken record keeps its permissions. */
+  /** Updates the nodes' permissions in the store. A node with a broken record keeps its own. */
   syncUsers(): void {
     const { onChange, tables, users } = this.#options;
     const broken = [...tables.invalid.values()].flatMap(({ kind, ids }) => (kind === 'node' ? Object.values(ids) : []));
@@ -72,7 +72,7 @@ export class NodeShares {
     users?.sync(nodes, onChange);
   }
 
-  /** The actions that record new suspensions. */
+  /** Returns the actions that record new suspensions. */
   plan(): ClusterAction[] {
     const { clock, tables, users } = this.#options;
     return [...this.#over].flatMap(([id, part]) => {
@@ -113,7 +113,7 @@ export class NodeShares {
     }
   }
 
-  /** Whether the node is suspended or deleted. */
+  /** Checks whether the node is suspended or deleted. */
   #isBarred(nodeId: string): boolean {
     const { clusterId, invalid, nodes } = this.#options.tables;
     const entry = nodes.get(nodeId);

@@ -3,7 +3,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 
-/** The store can't keep its reserve from deployers here, because it sees only the controller. Throws `store_full`. */
+/** Throws `store_full` for a deployer if only the reserve is left. The store can't enforce that here: it sees only the controller. */
 export async function keepReserve(inspector: OpContext['inspector'], person: Person): Promise<void> {
   if (hasRole(person, 'operator')) return;
   const space = await inspector?.state().catch(() => undefined);

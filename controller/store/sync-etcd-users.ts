@@ -30,7 +30,7 @@ export class EtcdUserSync implements NodeUsers {
     this.#options = options;
   }
 
-  /** Call in each pass of the leader. */
+  /** Updates the users if the nodes have changed. Call in each pass of the leader. */
   sync(clients: readonly NodeClient[], onDone: () => void): void {
     const nowMs = this.#options.clock.monotonic();
     const nodes = clients

@@ -45,7 +45,7 @@ export class ConfigSource {
     return { services, problems };
   }
 
-  /** Blocks: for a small file, the thread pool takes several times the processor time. */
+  /** Reads one file synchronously: for a small one, the thread pool takes several times the processor time. */
   #readOne(file: string, named: boolean, problems: Map<string, string>): void {
     try {
       const { problem } = this.#verdictOn(file, readFileSync(file, 'utf8'), named);
@@ -93,7 +93,7 @@ async function filesAt(path: string): Promise<[file: string, named: boolean][]> 
   }
 }
 
-/** In a directory, each file is named after its service. */
+/** Parses a file, and checks that one in a directory is named after its service. */
 function parseNamed(text: string, file: string, named: boolean): ServiceConfig {
   const config = parseServiceConfig(text, file);
   const name = basename(file, '.toml');

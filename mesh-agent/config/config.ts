@@ -99,7 +99,7 @@ interface ConfigFile {
   mtls: { mode: MeshMode; ca_cert_path?: string; cert_path?: string; key_path?: string };
 }
 
-/** Throws PhotonError `invalid_config`. */
+/** Parses and checks the file of a service. Throws PhotonError `invalid_config`. */
 export function parseServiceConfig(content: string, file: string): ServiceConfig {
   const found = parseConfig(content, file, validate) as ConfigFile;
   const { service, cluster, mtls } = found;
@@ -123,7 +123,7 @@ export function parseServiceConfig(content: string, file: string): ServiceConfig
   return config;
 }
 
-/** `app_addr` and `mesh_bind_addr` in `[service]` define a single instance with the service's name. */
+/** Returns the single instance that `app_addr` and `mesh_bind_addr` in `[service]` define, with the service's name. */
 function instanceOfSingleForm({ service }: ConfigFile, file: string): ConfigFile['instance'] {
   const { app_addr, mesh_bind_addr } = service;
   if (app_addr === undefined && mesh_bind_addr === undefined) return [];
@@ -133,7 +133,7 @@ function instanceOfSingleForm({ service }: ConfigFile, file: string): ConfigFile
   return [{ id: service.name, app_addr, mesh_bind_addr, draining: false, extra_port: [] }];
 }
 
-/** The main port of an instance, then its extra ports. */
+/** Returns the main port of an instance, then its extra ports. */
 function portsOf(
   {
     drain_until: until,
@@ -169,12 +169,12 @@ function identityOf(mtls: ConfigFile['mtls'], file: string): IdentityFiles | und
   throw refused(file, '$.mtls', `mode ${mtls.mode} needs an identity`, 'ca_cert_path, cert_path and key_path');
 }
 
-/** An IP address with port, or `unix:` with an absolute path. */
+/** Parses an IP address with port, or `unix:` with an absolute path. */
 function localAddressOf(value: string, file: string, path: string): LocalAddress {
   return value.startsWith('unix:') ? { path: value.slice('unix:'.length) } : addressOf(value, file, path);
 }
 
-/** `host:port` with an IP address and a port above 0. */
+/** Parses `host:port` with an IP address and a port above 0. */
 function addressOf(value: string, file: string, path: string): Address {
   const at = value.lastIndexOf(':');
   const host = value.slice(0, at).replace(/^\[|\]$/g, '');

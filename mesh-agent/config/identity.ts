@@ -43,7 +43,7 @@ export interface IdentityText {
   digest: string;
 }
 
-/** Throws PhotonError `invalid_config`, naming the file. */
+/** Reads the files of an identity. Throws PhotonError `invalid_config`, naming the file. */
 export function readIdentity(files: IdentityFiles): IdentityText {
   const [bundle, cert, key] = [read(files.bundle), read(files.cert), read(files.key)];
   const digest = createHash('sha256')
@@ -52,7 +52,7 @@ export function readIdentity(files: IdentityFiles): IdentityText {
   return { bundle, cert, key, digest };
 }
 
-/** Throws PhotonError `certificate_invalid`, naming the file. The message does not depend on the time. */
+/** Checks and loads an identity. Throws PhotonError `certificate_invalid`, naming the file. The message does not depend on the time. */
 export function loadIdentity(files: IdentityFiles, { bundle, cert, key }: IdentityText, owner: IdentityOwner): Identity {
   const anchors = within(files.bundle, () => trustAnchors(bundle));
   const chain = within(files.cert, () => readCertificates(cert));
@@ -98,7 +98,7 @@ function verifyOwn(chain: readonly Buffer[], anchors: readonly X509Certificate[]
   return leaf ? verifyPeer(chain, { ...rules, now: new X509Certificate(leaf).validFromDate.getTime() }) : verdict;
 }
 
-/** Blocks: for a small file, the thread pool takes several times the processor time. */
+/** Reads a file synchronously: for a small one, the thread pool takes several times the processor time. */
 function read(path: string): string {
   try {
     return readFileSync(path, 'utf8');

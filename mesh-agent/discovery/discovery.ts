@@ -144,7 +144,7 @@ export class Discovery {
     return this.#policies;
   }
 
-  /** Whether calls are allowed if no policy decides. */
+  /** Checks whether calls are allowed if no policy decides. */
   meshAccess(): Access {
     return this.#meshAccess;
   }
@@ -154,7 +154,7 @@ export class Discovery {
     return this.#revoked;
   }
 
-  /** Maximum age of policies and revocations in ms: 0 while the store is followed, undefined if none are known. */
+  /** Returns the maximum age of policies and revocations in ms: 0 while the store is followed, undefined if none are known. */
   staleMs(): number | undefined {
     return this.#base.staleMs();
   }
@@ -163,14 +163,14 @@ export class Discovery {
     return [...new Set([...this.#base.problems(), ...[...this.#watched.values()].flatMap(({ records }) => records.problems())])];
   }
 
-  /** All records of a kind, which the caller must open and close. They share what is known of the store. */
+  /** Returns all records of a kind, which the caller must open and close. They share what is known of the store. */
   records(kind: Kind, onChange: () => void): Records {
     const { clusterId } = this.#options;
     const prefixes = [keyOf(clusterId, 'history'), prefixOf(clusterId, kind)];
     return new Records({ ...this.#options, known: this.#known, file: this.#fileOf(`_${kind}`), prefixes, onChange });
   }
 
-  /** Services that are watched now, at each of their ports. */
+  /** Returns the services that are watched now, at each of their ports. */
   targets(): ReadonlyMap<string, Target> {
     const found = new Map<string, Target>();
     for (const [service, watched] of this.#watched) {
@@ -182,14 +182,14 @@ export class Discovery {
     return found;
   }
 
-  /** Undefined if the service is not watched. */
+  /** Returns what is known of a service; undefined if it is not watched. */
   watched(name: string): Target | undefined {
     const { service, ...called } = parseCalledName(name);
     const watched = this.#watched.get(service);
     return watched && atPort(this.#targetOf(service, watched), called);
   }
 
-  /** Called with the changed service, or with undefined if policies or revocations changed. */
+  /** Calls `handler` with the changed service, or with undefined if policies or revocations changed. */
   onChange(handler: (service: string | undefined) => void): { cancel(): void } {
     // A handler that threw has missed a change: call it again for everything.
     const again = { destroy: () => this.#options.clock.after(notifyAgainMs, () => notified(undefined)) };
@@ -199,8 +199,8 @@ export class Discovery {
   }
 
   /**
-   * The current knowledge of a service, such as `back`, or of an extra port, such as `back:9443`. It is watched from now on. Undefined if too
-   * many services are watched.
+   * Returns the current knowledge of a service, such as `back`, or of an extra port, such as `back:9443`. It is watched from now on.
+   * Undefined if too many services are watched.
    */
   target(name: string): Target | undefined {
     const { service, ...called } = parseCalledName(name);
@@ -210,7 +210,7 @@ export class Discovery {
     return atPort(this.#targetOf(service, watched), called);
   }
 
-  /** The fast path, if everything is known and up to date; otherwise undefined: use `targetKnown`. */
+  /** Returns a target at once if everything is known and up to date; otherwise undefined: use `targetKnown`. */
   current(name: string): Target | undefined {
     const { service, ...called } = parseCalledName(name);
     const watched = this.#watched.get(service);
@@ -448,7 +448,7 @@ function describeTarget(records: Records, key: string): Target {
   return { ...target, extra: new Map(extra) };
 }
 
-/** A port that the service does not have leads to its main one, or nowhere. */
+/** Returns the target at one port. A port that the service does not have leads to its main one, or nowhere. */
 function atPort(target: Target, { port, udp }: Omit<CalledPort, 'service'>): Target {
   if (port === undefined) return target;
   const found = (udp ? target.udp : target.extra)?.get(port);
@@ -464,7 +464,7 @@ function udpPortsOf(service: TargetSpec, callable: readonly ServiceInstance[], t
   return new Map(targets);
 }
 
-/** A service of a stack at each port that it declares, or at which an instance listens. */
+/** Returns the targets of a stack's service: one for each port that it declares, or at which an instance listens. */
 function everyPortOf(service: TargetSpec, callable: readonly ServiceInstance[], target: Omit<Target, 'extra'>): Map<number, Target> {
   const main = service.ports[service.protocol];
   const protocols = new Map([[main, service.protocol], ...extraPortsOf(service).map(({ port, protocol }) => [port, protocol] as const)]);
@@ -486,7 +486,7 @@ function everyPortOf(service: TargetSpec, callable: readonly ServiceInstance[], 
   return new Map(targets);
 }
 
-/** `port`: an extra one, which instances of another revision may lack. */
+/** Returns the endpoints to call. `port`: an extra one, which instances of another revision may lack. */
 function endpointsOf(callable: readonly ServiceInstance[], port?: number): Endpoint[] {
   const preferred = preferredOf(port === undefined ? callable : callable.filter((one) => extraOf(one, port)));
   // Until an instance has a new port, its calls reach the main one of earlier instances, as before the change.

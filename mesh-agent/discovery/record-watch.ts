@@ -104,12 +104,12 @@ export class Records {
     this.#options.onChange();
   }
 
-  /** Whether any records are known, perhaps from the file. */
+  /** Checks whether any records are known, perhaps from the file. */
   get isKnown(): boolean {
     return this.#source !== 'nothing';
   }
 
-  /** Whether the store has not confirmed the saved records yet. */
+  /** Checks whether the store has not confirmed the saved records yet. */
   get isFromFile(): boolean {
     return this.#source === 'file';
   }
@@ -118,7 +118,7 @@ export class Records {
     return this.#source === 'store' && this.#distrust === undefined && this.#mirror?.state() === 'live';
   }
 
-  /** Maximum age of the records in ms: 0 while the store is followed, undefined if none are known. */
+  /** Returns the maximum age of the records in ms: 0 while the store is followed, undefined if none are known. */
   staleMs(): number | undefined {
     if (!this.isKnown) return undefined;
     return this.isLive ? 0 : this.#options.clock.monotonic() - this.#liveUntilMs;
@@ -132,7 +132,7 @@ export class Records {
     return this.#known.get(key);
   }
 
-  /** The key exists, but never had a valid record. */
+  /** Checks whether a key exists, but never had a valid record. */
   isBroken(key: string): boolean {
     return this.#broken.has(key) && !this.#known.has(key);
   }
@@ -141,7 +141,7 @@ export class Records {
     return [...(this.#distrust ? [refusalText(this.#distrust)] : []), ...this.#broken.values()];
   }
 
-  /** `keep`: writes the file even without changes, to record the current time. */
+  /** Stops watching. With `keep`, writes the file even without changes, to record the current time. */
   async close({ keep = false } = {}): Promise<void> {
     this.#closed = true;
     this.#retryTimer?.cancel();

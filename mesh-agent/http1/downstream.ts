@@ -93,22 +93,22 @@ export class Downstream implements MessageSink {
     stream.resume();
   }
 
-  /** Whether it waits for a request and has received no part of one. */
+  /** Checks whether it waits for a request and has received no part of one. */
   get isIdle(): boolean {
     return this.#state === 'idle' && !this.#reader.begun && !this.#pipelined;
   }
 
-  /** Whether no client waits for a response. */
+  /** Checks whether no client waits for a response. */
   get isGone(): boolean {
     return this.#state !== 'busy' || this.stream.destroyed;
   }
 
-  /** Whether the current request is complete. */
+  /** Checks whether the current request is complete. */
   get requestIsWhole(): boolean {
     return this.#trailers !== undefined;
   }
 
-  /** Whether the client allows another request on this connection. */
+  /** Checks whether the client allows another request on this connection. */
   get keepsAlive(): boolean {
     const head = this.#head;
     // After a request to leave HTTP, the next bytes may not be HTTP, whatever the response.
@@ -116,7 +116,7 @@ export class Downstream implements MessageSink {
     return stays && head.keepAlive && this.requestIsWhole && !this.#ended;
   }
 
-  /** A new handler receives the request from its beginning. */
+  /** Sets the handler, which receives the request from its beginning. */
   use(user: RequestUser | undefined): void {
     this.#user = user;
     this.#reading = false;
@@ -138,7 +138,7 @@ export class Downstream implements MessageSink {
     if (this.#state !== 'gone') this.#unread.count(this.stream, ...upstream);
   }
 
-  /** For a handler that cannot accept more. */
+  /** Pauses reading, for a handler that cannot accept more. */
   pause(): void {
     this.stream.pause();
   }
@@ -147,7 +147,7 @@ export class Downstream implements MessageSink {
     if (!this.#pipelined) this.stream.resume();
   }
 
-  /** The response is written: continues with the next request, or closes. */
+  /** Continues with the next request, or closes, once the response is written. */
   finish(keep: boolean): void {
     if (this.#state !== 'busy') return;
     const another = keep && this.keepsAlive;
@@ -249,7 +249,7 @@ export class Downstream implements MessageSink {
     else if (waited && this.#reader.begun) this.#alarm.set(this.#limits.requestHeadMs);
   }
 
-  /** During a response, an error response would be read as a part of it: reset instead. */
+  /** Answers an invalid request with an error. During a response it resets instead: the error would be read as a part of that. */
   #refuse(thrown: unknown): void {
     if (!(thrown instanceof BadMessage)) throw thrown;
     this.#arrived = undefined;
@@ -284,7 +284,7 @@ export class Downstream implements MessageSink {
 
   #giveUp = contain(what, this, () => resetStream(this.stream));
 
-  /** May run again, also after an exception. */
+  /** Releases the connection. May run again, also after an exception. */
   #release(): void {
     this.#state = 'gone';
     this.#unread.count();
@@ -320,5 +320,5 @@ export class Downstream implements MessageSink {
   }
 }
 
-/** The stream's owner is notified when it closes. */
+/** Ignores an error: the stream's owner is notified when it closes. */
 function ignoreError(): void {}

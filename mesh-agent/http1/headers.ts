@@ -73,7 +73,7 @@ export class Fields {
     if (this.#names.length > maxFields) throw new BadMessage(`more than ${maxFields} fields`, true);
   }
 
-  /** Value of a field by its lower-case name, trimmed; repeated fields are joined (RFC 9110 §5.3). */
+  /** Returns the value of a field by its lower-case name, trimmed; repeated fields are joined (RFC 9110 §5.3). */
   get(name: string): string | undefined {
     let found: string | undefined;
     for (let index = 0; index < this.#names.length; index++) {
@@ -90,7 +90,7 @@ export class Fields {
     return count;
   }
 
-  /** The lines of all fields that may pass. */
+  /** Returns the lines of all fields that may pass. */
   passed(dropped: Dropped): string {
     const connection = this.get('connection');
     const named = connection === undefined || plainOptions.has(connection) ? undefined : tokensOf(connection);
@@ -118,7 +118,7 @@ export class Fields {
   }
 }
 
-/** Without spaces and tabs at the ends. Unlike `trim`, keeps 0xA0, which belongs to the value (RFC 9110 §5.5). */
+/** Removes spaces and tabs at the ends. Unlike `trim`, keeps 0xA0, which belongs to the value (RFC 9110 §5.5). */
 function trimmed(text: string): string {
   let from = 0;
   let to = text.length;
@@ -129,7 +129,7 @@ function trimmed(text: string): string {
 
 const isBlank = (code: number): boolean => code === 0x20 || code === 0x09;
 
-/** The tokens of a list such as that of Connection, in lower case. */
+/** Returns the tokens of a list such as that of Connection, in lower case. */
 export function tokensOf(value: string | undefined): string[] {
   return (value ?? '')
     .split(',')
@@ -141,7 +141,7 @@ const notInTrailers = ['host', 'trailer', 'content-type', 'content-encoding', 'c
 
 export const noFields = new Fields('', 0);
 
-/** The lines of trailer fields that may pass: none that frames, routes or authenticates (RFC 9110 §6.5.1). */
+/** Returns the lines of trailer fields that may pass: none that frames, routes or authenticates (RFC 9110 §6.5.1). */
 export function passedTrailers(trailers: Fields, dropped: Dropped): string {
   return trailers === noFields ? '' : trailers.passed(new Set([...notInTrailers, ...dropped]));
 }

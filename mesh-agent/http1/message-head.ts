@@ -40,7 +40,7 @@ const requestLine =
 const statusLine = /^HTTP\/1\.([01]) ([1-9][0-9]{2}(?: [^\r\n]*)?)\r\n/;
 const length = /^[0-9]{1,15}$/;
 
-/** `text` is the head up to its empty line, each line with CR LF. Throws BadMessage. */
+/** Parses the head of a request. `text` is the head up to its empty line, each line with CR LF. Throws BadMessage. */
 export function readRequestHead(text: string): RequestHead {
   const line = requestLine.exec(text);
   if (!line) throw new BadMessage('invalid HTTP/1 request');
@@ -63,13 +63,13 @@ export function readRequestHead(text: string): RequestHead {
   return { method, target, minor, fields, stated, body, keepAlive: keepsAlive(connection, minor), upgrade };
 }
 
-/** The head to send. `lines`: its fields with CR LF, except those of framing and upgrade. */
+/** Returns the head to send. `lines`: its fields with CR LF, except those of framing and upgrade. */
 export function writeRequestHead({ method, upgrade, stated }: RequestHead, target: string, lines: string): string {
   const upgraded = upgrade === undefined ? '' : `connection: upgrade\r\nupgrade: ${upgrade}\r\n`;
   return `${method} ${target} HTTP/1.1\r\n${lines}${framingField(stated)}${upgraded}\r\n`;
 }
 
-/** `method`: of the request, as it decides with the status whether a body follows. Throws BadMessage. */
+/** Parses the head of a response. `method`: of the request, as it decides with the status whether a body follows. Throws BadMessage. */
 export function readAnswerHead(text: string, method: string): AnswerHead {
   const line = statusLine.exec(text);
   if (!line) throw new BadMessage('invalid HTTP/1 response');
@@ -85,7 +85,7 @@ export function readAnswerHead(text: string, method: string): AnswerHead {
   return { status, statusText, minor, fields, stated: unframed ? undefined : stated, body, keepAlive };
 }
 
-/** The head to send. `lines`: further fields with CR LF. */
+/** Returns the head to send. `lines`: further fields with CR LF. */
 export function writeAnswerHead({ statusText, fields, stated }: AnswerHead, dropped: Dropped, lines = ''): string {
   return `HTTP/1.1 ${statusText}\r\n${fields.passed(dropped)}${framingField(stated)}${lines}\r\n`;
 }
@@ -114,7 +114,7 @@ function keepsAlive(connection: string | undefined, minor: 0 | 1): boolean {
   return minor === 1 ? !options.includes('close') : options.includes('keep-alive');
 }
 
-/** An upgrade to h2c would bypass the checks of this proxy (RFC 9113 has removed it). */
+/** Returns the requested upgrade, except h2c, which would bypass the checks of this proxy (RFC 9113 has removed it). */
 function upgradeOf(fields: Fields, connection: string | undefined): string | undefined {
   const requested = fields.get('upgrade');
   if (requested === undefined || !tokensOf(connection).includes('upgrade')) return undefined;
@@ -127,7 +127,7 @@ function isAuthority(target: string): boolean {
 
 const repeatable = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
 
-/** Whether a request may be sent again if the first one may have arrived (RFC 9110 §9.2.2). */
+/** Checks whether a request may be sent again if the first one may have arrived (RFC 9110 §9.2.2). */
 export function isRepeatable({ method, body }: RequestHead): boolean {
   return body === 0 && repeatable.has(method);
 }

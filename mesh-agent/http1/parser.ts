@@ -8,7 +8,7 @@ import type { Framing } from './message-head.ts';
 export type Followed = 'payload' | 'again' | 'over';
 
 export interface MessageSink {
-  /** A head, each line with CR LF. Throws BadMessage. */
+  /** Takes a head, each line with CR LF. Throws BadMessage. */
   head(text: string): Framing | Followed;
   body(bytes: Buffer): void;
   /** The message is complete. */
@@ -37,12 +37,12 @@ export class MessageReader {
     this.#maxHead = maxHeadBytes;
   }
 
-  /** Whether a part of a head has arrived. */
+  /** Checks whether a part of a head has arrived. */
   get begun(): boolean {
     return this.#held !== undefined;
   }
 
-  /** Whether the message ends with the connection. */
+  /** Checks whether the message ends with the connection. */
   get endsWithConnection(): boolean {
     return this.#framing === 'close';
   }

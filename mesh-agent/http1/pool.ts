@@ -28,7 +28,7 @@ export class Pool {
     this.#options = options;
   }
 
-  /** An idle connection, if there is one. Checks the age, as the timer may be late on a busy machine while the upstream's is not. */
+  /** Takes an idle connection, if any. Checks its age, as the timer may be late on a busy machine while the upstream's is not. */
   take(): Upstream | undefined {
     const before = this.#options.clock.monotonic() - this.#options.idleMs;
     for (;;) {
@@ -40,7 +40,7 @@ export class Pool {
     }
   }
 
-  /** Throws the errors of connecting. */
+  /** Opens a new connection. Throws the errors of connecting. */
   async connect(): Promise<Upstream> {
     const socket = await this.#options.connect();
     try {

@@ -156,7 +156,7 @@ class Exchange implements RequestUser, AnswerUser {
     return this.#answerFraming;
   }
 
-  /** The result if a response with this failure code leads to a retry, so that the client must not see it. */
+  /** Returns the result if a response with this failure code leads to a retry, so that the client must not see it. */
   #withheld(code: string): ExchangeResult | undefined {
     const { dropFromAnswer, mayMove, unsentBy } = this.#options;
     // The code is the app's own.

@@ -17,7 +17,7 @@ import { type Followed, MessageReader, type MessageSink } from './parser.ts';
 
 /** The receiver of a response. */
 export interface AnswerUser {
-  /** Throws BadMessage. */
+  /** Takes the head of a response. Throws BadMessage. */
   answerHead(text: string): Framing | Followed;
   answerBody(bytes: Buffer): void;
   answerEnd(trailers: Fields): void;
@@ -82,7 +82,7 @@ export class Upstream implements MessageSink {
     return this.outbox.flush();
   }
 
-  /** The response is complete: its user gets no more calls. */
+  /** Releases the connection after a complete response: its user gets no more calls. */
   release(): void {
     this.alarm.clear();
     this.#user = undefined;
@@ -164,8 +164,8 @@ export class Upstream implements MessageSink {
   });
 
   /**
-   * If the peer had closed a reused connection before the request arrived, its kernel has answered with a reset, which only a write shows.
-   * Node.js hides the error of an empty write over TLS.
+   * Reports an early end. If the peer had closed a reused connection before the request arrived, its kernel has answered with a reset,
+   * which only a write shows. Node.js hides the error of an empty write over TLS.
    */
   #endedEarly(): void {
     const { stream } = this;
@@ -180,7 +180,7 @@ export class Upstream implements MessageSink {
 
   #onClose = contain(what, this, () => this.destroy(this.#error ?? new Error('the connection closed before the response arrived')));
 
-  /** `user` may have released the connection during this event, and another request may use it now. */
+  /** Reports a failure to `user`, which may have released the connection during this event: another request may use it now. */
   #failed(user: AnswerUser, thrown: unknown): void {
     if (!(thrown instanceof BadMessage)) noteException(what, thrown);
     const error = thrown instanceof Error ? thrown : new Error(String(thrown));

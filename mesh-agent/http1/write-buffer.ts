@@ -14,7 +14,7 @@ export class Outbox {
     this.#stream = stream;
   }
 
-  /** Latin-1. */
+  /** Adds a text, as Latin-1. */
   text(text: string): void {
     if (this.#chunks.length === 0) this.#text += text;
     else this.bytes(Buffer.from(text, 'latin1'));

@@ -21,7 +21,7 @@ export type Verdict = 'alive' | 'ping' | 'silent' | 'lost';
 const pausesMs = [1000, 30_000, 310_000] as const;
 const silentMs = 3000;
 
-/** `lostMs`: how long a ping may stay unanswered. */
+/** Decides whether to ping, or whether the peer is silent or lost. `lostMs`: how long a ping may stay unanswered. */
 export function checkLiveness({ lastReceivedAt, lastResponseAt, pingedAt, pings }: Contact, now: number, lostMs: number): Verdict {
   if (pingedAt !== undefined && pingedAt > lastReceivedAt) {
     const waitedMs = now - pingedAt;

@@ -199,7 +199,7 @@ class Relay implements StreamUser, Try {
     else this.#cut(reset);
   }
 
-  /** `last`: the fields that ended the response. */
+  /** Reports a complete response. `last`: the fields that ended it. */
   #answered(last: readonly Field[] = []): void {
     const isGrpcFault = this.#options.request.isGrpc && grpcFaults.has(valueOf(last, 'grpc-status'));
     // Report the result first: until then an exception belongs to the request.
@@ -250,7 +250,7 @@ class Relay implements StreamUser, Try {
   }
 }
 
-/** The fields to forward: with a new authority, without reserved fields, and with the fields that the mesh adds. */
+/** Returns the fields to forward: with a new authority, without reserved fields, and with the fields that the mesh adds. */
 export function requestHead(fields: readonly Field[], authority: string, added: readonly Field[]): readonly Field[] {
   const kept = fields.filter(({ name }) => name !== ':authority' && name !== 'host' && !isDropped(name, ownInRequests));
   return [knownField(':authority', authority), ...kept, ...added];
@@ -259,6 +259,6 @@ export function requestHead(fields: readonly Field[], authority: string, added: 
 const withoutFields = (fields: readonly Field[], dropped: Dropped): readonly Field[] =>
   dropped.size === 0 ? fields : fields.filter(({ name }) => !isDropped(name, dropped));
 
-/** Also with `-` for `_`, as applications that read fields from environment variables cannot distinguish them. */
+/** Checks whether a field is dropped, also with `_` for `-`: apps that read fields from environment variables cannot distinguish them. */
 const isDropped = (name: string, dropped: Dropped): boolean =>
   dropped.has(name) || (name.includes('_') && dropped.has(name.replaceAll('_', '-')));

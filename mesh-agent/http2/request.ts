@@ -49,7 +49,7 @@ export class Http2Request implements StreamUser {
     return this.get(':path') ?? '/';
   }
 
-  /** Value of a field by its name; `host` returns :authority if it exists. */
+  /** Returns the value of a field; for `host`, :authority if that exists. */
   get(name: string): string | undefined {
     return (name === 'host' ? valueOf(this.head, ':authority') : undefined) ?? valueOf(this.head, name);
   }
@@ -59,19 +59,19 @@ export class Http2Request implements StreamUser {
     this.#try = next;
   }
 
-  /** A response has begun, so no retry follows: the body is dropped. */
+  /** Drops the body once a response has begun, as no retry follows. */
   settle(): void {
     this.body = undefined;
     this.stream.keep(-this.#keptBytes);
     this.#keptBytes = 0;
   }
 
-  /** Call after the body so far was forwarded: drops it if it is too large. Before, the client's window limits it. */
+  /** Drops the body if it is too large. Call after the body so far was forwarded; before, the client's window limits it. */
   keepLess(): void {
     if (this.#keptBytes > maxKeptBytes) this.settle();
   }
 
-  /** `bytes` of the body were forwarded. */
+  /** Notes that `bytes` of the body were forwarded. */
   passed(bytes: number): void {
     const released = Math.min(bytes, this.#owedBytes);
     this.#owedBytes -= released;

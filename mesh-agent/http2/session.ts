@@ -84,12 +84,12 @@ export class Session {
     return this.#connection.openStreams === 0;
   }
 
-  /** Whether a request may begin on this session. */
+  /** Checks whether a request may begin on this session. */
   get hasRoom(): boolean {
     return this.#connection.room > 0 && !this.#isSpent && !this.#isSilent;
   }
 
-  /** Whether another caller may use it, as few of its requests were cancelled. */
+  /** Checks whether another caller may use it, as few of its requests were cancelled. */
   get canBeInherited(): boolean {
     return this.#connection.resetsSent < maxInheritedCancelled;
   }
@@ -98,7 +98,7 @@ export class Session {
     return this.#connection.isRefusing || this.#connection.resetsSent >= maxCancelled;
   }
 
-  /** Only while `hasRoom` is true. */
+  /** Begins a request. Call only while `hasRoom` is true. */
   begin(fields: readonly Field[], isEnd: boolean, user: StreamUser): Stream {
     return this.#connection.request(fields, isEnd, user);
   }

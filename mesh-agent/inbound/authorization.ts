@@ -8,7 +8,7 @@ import type { Denial } from './http.ts';
 import type { PortContext } from './options.ts';
 import { countRefusal, type Refusal, refuse } from './refusal.ts';
 
-/** Why the caller may not connect, or undefined. Also sets `peer.deniedBy`: such a caller may connect, and gets the reason later. */
+/** Returns why the caller may not connect, if so. Also sets `peer.deniedBy`: such a caller may connect, and gets the reason later. */
 export function authorize(context: PortContext, peer: Peer): Refusal | undefined {
   const { caller, fingerprint } = peer;
   if (fingerprint !== undefined && context.revoked().has(fingerprint)) {
@@ -23,7 +23,7 @@ export function authorize(context: PortContext, peer: Peer): Refusal | undefined
   };
 }
 
-/** Why an open connection must end now, or undefined. One that was denied from its start stays, as its calls get the reason. */
+/** Returns why an open connection must end now, or undefined. One that was denied from its start stays, as its calls get the reason. */
 export function reauthorize(context: PortContext, peer: Peer): Refusal | undefined {
   const wasAllowed = !peer.deniedBy;
   const refusal = authorize(context, peer);
@@ -32,14 +32,14 @@ export function reauthorize(context: PortContext, peer: Peer): Refusal | undefin
   return denial && { reason: 'access_denied', message: `${denial.message} (the connection was open)`, rule: denial.rule };
 }
 
-/** Why the caller may not call the service, as of its last check; undefined if it may. */
+/** Returns why the caller may not call the service, as of its last check; undefined if it may. */
 export function denialOf({ service }: PortContext, { caller, deniedBy }: Peer): Denial | undefined {
   if (!deniedBy) return undefined;
   const rule = describeAccess(deniedBy);
   return { rule, message: `${nameOf(caller)} may not call ${service}: ${rule}` };
 }
 
-/** The same for one HTTP request, which it counts if it is denied. */
+/** Returns why the caller of one HTTP request is denied, and counts the denial; undefined if it is allowed. */
 export function checkRequest(context: PortContext, connection: Connection | undefined): Denial | undefined {
   const peer = connection?.peer;
   const denial = peer && denialOf(context, peer);

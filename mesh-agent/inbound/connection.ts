@@ -64,18 +64,18 @@ export class Connection {
     return this.#state;
   }
 
-  /** The caller, once it is identified. */
+  /** Returns the caller, once it is identified. */
   get peer(): Peer | undefined {
     const state = this.#state;
     return state.is === 'unidentified' || state.is === 'untrusted' ? undefined : state.peer;
   }
 
-  /** The identity in the caller's certificate, also in a refused one. */
+  /** Returns the identity in the caller's certificate, also in a refused one. */
   get spiffeId(): string | undefined {
     return this.#state.is === 'untrusted' ? this.#state.spiffeId : this.peer?.spiffeId;
   }
 
-  /** Whether the caller only confirms that it has left the instance. */
+  /** Checks whether the caller only confirms that it has left the instance. */
   get isLeaving(): boolean {
     return (this.stream as TLSSocket).servername === leavingName;
   }

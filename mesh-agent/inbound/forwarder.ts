@@ -31,7 +31,7 @@ export class Forwarder {
     this.#handover = handover;
   }
 
-  /** `protocol`: what the first bytes showed; undefined inside TLS, and after a preamble. Resolves when the parser has the connection, or the splice has ended. */
+  /** Forwards a connection until the parser has it or the splice ends. `protocol`: of the first bytes; none in TLS or after a preamble. */
   async forward(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     const { clock, limits, metrics, service, sendsPeer } = this.#context;
     const { stream, tcp } = connection;

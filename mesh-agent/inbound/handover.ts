@@ -24,7 +24,7 @@ export class PortHandover {
     this.#drain = drain;
   }
 
-  /** `withinMs`: the time until this process ends. Resolves when the last connection has closed. */
+  /** Begins the handover. `withinMs`: the time until this process ends. Resolves when the last connection has closed. */
   begin(withinMs: number): Promise<void> {
     const closed = this.#port.handOver(this.#context.clock.now() + withinMs);
     this.#http.leaveOutdated();
@@ -33,17 +33,17 @@ export class PortHandover {
     return closed;
   }
 
-  /** The port has begun to parse the requests of a connection, which `begin` may have missed. */
+  /** Hands over a connection whose requests the port has begun to parse, which `begin` may have missed. */
   noteParsed(): void {
     if (this.#port.state.is === 'handed_over') this.#http.leaveOutdated();
   }
 
-  /** The same for a connection whose bytes pass unchanged. */
+  /** Hands over a connection whose bytes pass unchanged, which `begin` may have missed. */
   noteSpliced(joined: Joined): void {
     if (this.#port.state.is === 'handed_over') this.#sendGoaway(joined);
   }
 
-  /** Busy HTTP/2 connections whose bytes pass unchanged would otherwise last until they are reset. */
+  /** Sends GOAWAY soon: busy HTTP/2 connections whose bytes pass unchanged would otherwise last until they are reset. */
   #sendGoaway(joined: Joined): void {
     leaveWithin(this.#context, spreadMs, { leave: () => joined.sendGoaway(), destroy: () => joined.destroy() });
   }

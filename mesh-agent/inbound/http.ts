@@ -79,7 +79,7 @@ export class InboundHttp {
     else this.#front.take(stream, client.backlog);
   }
 
-  /** The app has a new address. */
+  /** Reconnects after the app has got a new address. */
   appChanged(): void {
     this.close();
     [this.#pool, this.#sessions] = this.#connect();
@@ -91,7 +91,7 @@ export class InboundHttp {
     this.#http2.leave(() => true);
   }
 
-  /** HTTP/2 sessions that must close do so within this time; HTTP/1 connections close after their next response. */
+  /** Closes outdated connections: HTTP/2 sessions within this time, HTTP/1 connections after their next response. */
   leaveOutdated(withinMs = spreadMs): void {
     this.#http2.leave(this.#options.closing, withinMs);
   }
@@ -161,7 +161,7 @@ export class InboundHttp {
     this.#logResult(call, result);
   }
 
-  /** Throws CallFailure access_denied. */
+  /** Throws CallFailure access_denied if the caller may not call the service. */
   #checkAccess(stream: Duplex, call: CallFacts): void {
     const denial = this.#options.refuse(stream);
     if (!denial) return;
@@ -203,7 +203,7 @@ interface CallFacts extends Pick<FinishedCall, 'protocol' | 'method' | 'path' | 
   startedAt: number;
 }
 
-/** A caller that leaves, or that asks for something wrong, is no fault of the app. */
+/** Checks whether the app has failed. A caller that leaves, or that asks for something wrong, is no fault of the app. */
 function hasFailed(result: ExchangeResult): boolean {
   if (result.end === 'answered') return result.status >= 500 || result.isGrpcFault === true;
   return result.end !== 'cut' || result.by === 'upstream';

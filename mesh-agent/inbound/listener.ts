@@ -61,17 +61,15 @@ export class Inbound {
     return this.#instance.id;
   }
 
-  /** Whether new connections are accepted. */
+  /** Checks whether new connections are accepted. */
   get listening(): boolean {
     return this.#port.listening;
   }
 
-  /** The number of open connections. */
   get open(): number {
     return this.#connections.all.size;
   }
 
-  /** The recent calls to the app. */
   calls(): CallCount {
     return this.#context.calls.total();
   }
@@ -85,7 +83,7 @@ export class Inbound {
     }));
   }
 
-  /** Throws PhotonError `port_taken`. */
+  /** Opens the port. Throws PhotonError `port_taken`. */
   async listen(): Promise<void> {
     await this.#port.listen(this.#instance.bind);
     this.#applyDrain();
@@ -107,7 +105,7 @@ export class Inbound {
     if (identity) this.#http.leaveOutdated();
   }
 
-  /** Call this after a change of policies, revocations or the service's record. */
+  /** Checks all open connections again. Call after a change of policies, revocations or the service's record. */
   recheck(): void {
     for (const connection of this.#connections.all) {
       const { peer } = connection;

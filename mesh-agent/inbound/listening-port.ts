@@ -30,12 +30,12 @@ export class ListeningPort {
     return this.#state;
   }
 
-  /** Whether new connections are accepted. */
+  /** Checks whether new connections are accepted. */
   get listening(): boolean {
     return this.#server.listening;
   }
 
-  /** Not allowed after the handover. Throws PhotonError `port_taken`. */
+  /** Opens the port. Not allowed after the handover. Throws PhotonError `port_taken`. */
   listen(bind: Address): Promise<void> {
     this.#state = { is: 'open' };
     return listen(this.#server, bind);

@@ -28,22 +28,20 @@ export class OpenConnections {
     return this.#all;
   }
 
-  /** The connections whose bytes pass unchanged. */
   spliced(): Joined[] {
     return [...this.#all].flatMap(({ state }) => (state.is === 'spliced' ? state.joined : []));
   }
 
-  /** The connection of a TCP socket or a TLS stream. */
   of(stream: Duplex): Connection | undefined {
     return this.#byStream.get(stream);
   }
 
-  /** The caller by its verified identity, or else by its address. */
+  /** Returns the caller by its verified identity, or else by its address. */
   clientOf(connection: Connection | undefined): Client {
     return this.#context.clients.of(connection?.spiffeId ?? senderOf(connection?.tcp.remoteAddress ?? ''));
   }
 
-  /** At the limit, resets the oldest connection that is not admitted, which may be the new one. */
+  /** Adds a connection. At the limit, resets the oldest one that is not admitted, which may be the new one. */
   add(tcp: Socket): Connection {
     const { clock, metrics, service } = this.#context;
     const connection = new Connection(tcp, clock.now());
@@ -62,7 +60,7 @@ export class OpenConnections {
     return connection;
   }
 
-  /** From now on `tls` carries the connection's bytes. */
+  /** Notes that `tls` carries the connection's bytes from now on. */
   secure(connection: Connection, tls: TLSSocket): void {
     connection.stream = tls;
     noteCarrier(tls, connection.tcp);
@@ -71,7 +69,7 @@ export class OpenConnections {
     tls.once('close', () => connection.tcp.destroy());
   }
 
-  /** From now on the connection does not make room for others. */
+  /** Admits a connection, which from now on does not make room for others. */
   admit(connection: Connection, peer: Peer): void {
     connection.admit(peer);
     this.#waiting.delete(connection);
@@ -90,7 +88,7 @@ export class OpenConnections {
     recentCalls.note(caller.transport === 'mtls' ? caller.source : anyService, service, clock.now());
   }
 
-  /** Idle unidentified connections must not block other callers. */
+  /** Resets the oldest connection that is not admitted, if there are too many: idle unidentified ones must not block other callers. */
   #makeRoom(latest: Connection): void {
     const { limits, metrics, service } = this.#context;
     if (this.#all.size <= limits.maxInbound) return;

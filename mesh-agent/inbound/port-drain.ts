@@ -33,7 +33,7 @@ const mostCallers = 4096;
 /** Callers should learn that their connections are closed before the app stops. */
 const beforeStopMs = 1000;
 
-/** One service on one machine. */
+/** Returns a key for the caller: one service on one machine. */
 function callerOf({ spiffeId, tcp }: Connection): string | undefined {
   return spiffeId === undefined ? undefined : `${spiffeId} ${tcp.remoteAddress}`;
 }
@@ -70,7 +70,7 @@ export class PortDrain {
     });
   }
 
-  /** Does nothing if the drain has begun. */
+  /** Begins the drain, unless it has begun. */
   begin(): void {
     if (this.#state.is !== 'none') return;
     this.closeSplicedInTurn();
@@ -79,20 +79,20 @@ export class PortDrain {
     this.#stopIfLeft();
   }
 
-  /** The instance does not drain. After a handover, idle connections still close. */
+  /** Cancels the drain. After a handover, idle connections still close. */
   cancel(): void {
     if ('timer' in this.#state) this.#state.timer.cancel();
     this.#state = { is: 'none' };
     if (this.#port.state.is !== 'handed_over') this.#spliced.stop();
   }
 
-  /** A caller was admitted. */
+  /** Notes that a caller was admitted. */
   noteCall(connection: Connection): void {
     this.#callers.add((this.#callers.size < mostCallers ? callerOf(connection) : undefined) ?? unknownCaller);
     if (this.#state.is === 'quiet') this.#state = { is: 'called', timer: this.#state.timer };
   }
 
-  /** A caller has confirmed that it sends no more calls. It often learns of the drain before this port does. */
+  /** Notes that a caller has confirmed that it sends no more calls. It often learns of the drain before this port does. */
   noteLeaving(connection: Connection): void {
     const caller = callerOf(connection);
     if (caller !== undefined && this.#callers.delete(caller)) this.#stopIfLeft();
@@ -114,7 +114,7 @@ export class PortDrain {
     this.#spliced.stop();
   }
 
-  /** Idle connections stay: a request that a caller began before it left may be on its way. */
+  /** Stops accepting once all callers have left. Idle connections stay: a request that began before may be on its way. */
   #stopIfLeft(): void {
     if (this.#state.is !== 'none' && this.#callers.size === 0) void this.#port.stopAccepting();
   }

@@ -26,7 +26,7 @@ export function refuse(context: PortContext, connection: Connection, { reason, m
   resetStream(stream);
 }
 
-/** The same for a caller that uses too much. Not logged, as it may try again at once. */
+/** Counts and resets a connection of a caller that uses too much. Logs nothing, as it may try again at once. */
 export function refuseOverLimit(context: PortContext, connection: Connection, reason: 'too_many_connections' | 'overloaded'): void {
   countRefusal(context, connection, reason);
   resetStream(connection.stream);

@@ -56,12 +56,12 @@ export class InboundTls {
     await serve(result);
   }
 
-  /** Whether the service has a newer certificate than the one presented to this caller. */
+  /** Checks whether the service has a newer certificate than the one presented to this caller. */
   presentedOld(peer: Peer | undefined): boolean {
     return peer?.presented !== undefined && peer.presented !== this.identity?.fingerprintSha256;
   }
 
-  /** Whether that certificate is also revoked. Until a newer one exists, refusing it is the caller's task. */
+  /** Checks whether the certificate presented to this caller is old and revoked. Until a newer one exists, the caller must refuse it. */
   presentedRevoked(peer: Peer): boolean {
     return this.presentedOld(peer) && this.#context.revoked().has(peer.presented ?? '');
   }

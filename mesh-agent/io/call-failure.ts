@@ -26,13 +26,13 @@ export function asCallFailure(thrown: unknown): CallFailure {
   return new CallFailure('upstream_failed', thrown instanceof Error ? thrown.message : String(thrown), { cause: thrown });
 }
 
-/** The reason why a call ended. Anything but a CallFailure is a fault of this program, and counted as an exception. */
+/** Returns the reason why a call ended. Anything but a CallFailure is a fault of this program, and counted as an exception. */
 export function thrownFailure(thrown: unknown): CallFailure {
   if (!(thrown instanceof CallFailure)) noteException('call', thrown);
   return asCallFailure(thrown);
 }
 
-/** The complete HTTP/1 response for a failure. Announces it if the connection closes afterwards. */
+/** Returns the complete HTTP/1 response for a failure. Announces it if the connection closes afterwards. */
 export function failureAnswer(failure: CallFailure, { keep, bodiless }: { keep: boolean; bodiless: boolean }): string {
   const body = `${failure.message}\n`;
   return (

@@ -13,12 +13,12 @@ const mark = Buffer.from('\xf7mesh', 'latin1');
 
 export const preambleBytes = mark.length + 3;
 
-/** Without a port, the call is for the port of the app that the mesh port belongs to. */
+/** Returns the preamble that names a port. Without one, the call is for the port of the app that the mesh port belongs to. */
 export function preambleOf({ isUdp, port }: NamedPort = { port: 0, isUdp: false }): Buffer {
   return Buffer.concat([mark, Buffer.from([Number(isUdp), port >> 8, port & 0xff])]);
 }
 
-/** Whether the first bytes of a connection are a preamble, or may become one. */
+/** Checks whether the first bytes of a connection are a preamble, or may become one. */
 export function beginsPreamble(bytes: Uint8Array): boolean {
   const length = Math.min(bytes.length, mark.length);
   return mark.subarray(0, length).equals(bytes.subarray(0, length));
@@ -33,7 +33,7 @@ export function serverNameOf({ isUdp, port }: NamedPort): string {
   return `${port}.${isUdp ? 'udp' : 'tcp'}.mesh`;
 }
 
-/** Undefined for any other name. */
+/** Returns the port in a TLS server name such as `80.tcp.mesh`; undefined for any other name. */
 export function portInServerName(name: unknown): NamedPort | undefined {
   const [, digits, protocol] = /^([1-9]\d{0,4})\.(tcp|udp)\.mesh$/.exec(String(name)) ?? [];
   return Number(digits) <= 65_535 ? { port: Number(digits), isUdp: protocol === 'udp' } : undefined;

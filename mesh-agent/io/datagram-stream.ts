@@ -23,7 +23,7 @@ export class DatagramStream extends Duplex {
     this.on('error', () => undefined);
   }
 
-  /** Whether `add` still passes datagrams on. */
+  /** Checks whether `add` still passes datagrams on. */
   get isOpen(): boolean {
     return !this.#hasLeft && !this.destroyed;
   }
@@ -63,7 +63,7 @@ export class DatagramStream extends Duplex {
   }
 }
 
-/** A stream to the UDP port of an app, with a socket of its own. Rejects if the machine has no socket or no route. */
+/** Opens a stream to the UDP port of an app, with a socket of its own. Rejects if the machine has no socket or no route. */
 export function openUdp({ host, port }: Address): Promise<DatagramStream> {
   return new Promise((resolve, reject) => {
     const socket = createSocket('udp4');

@@ -20,7 +20,7 @@ export interface Moment {
   hasOther: boolean;
 }
 
-/** The connections to close in this step. `carried`: the fraction of a connection that is left for the next step. */
+/** Returns the connections to close in this step. `carried`: the fraction of a connection that is left for the next step. */
 export function connectionsToClose<T extends Use>(
   open: readonly T[],
   { leftMs, stepMs, idleMs, answerMs, hasOther }: Moment,
@@ -34,7 +34,7 @@ export function connectionsToClose<T extends Use>(
   return { ending: idle.sort(byUse).slice(0, count), carried: due - count };
 }
 
-/** The longest idle first; those whose callers wait for a response last. */
+/** Sorts the longest idle first, and those whose callers wait for a response last. */
 function byUse(one: Use, other: Use): number {
   return Number(one.isAwaited) - Number(other.isAwaited) || other.quietMs - one.quietMs;
 }
@@ -69,7 +69,7 @@ export class Drain {
     this.#options = options;
   }
 
-  /** Does nothing if the time of the app's stop is unknown or over. */
+  /** Starts closing connections, unless the time of the app's stop is unknown or over. */
   start(): void {
     // A drain lasts as long as the longest request: after that no response is expected.
     const answerMs = this.#options.leftMs() ?? 0;

@@ -27,7 +27,7 @@ export class Goaway {
     return this.#take();
   }
 
-  /** The server's bytes, with the frame if it is due. */
+  /** Returns the server's bytes, with the frame if it is due. */
   pass(bytes: Buffer): Buffer {
     for (let at = 0; at < bytes.length && !this.#isSent && this.#server !== 'other'; ) {
       at += this.#read(bytes, at);

@@ -28,14 +28,12 @@ let askPrevious: AskPrevious = () => Promise.resolve(undefined);
 const servers = new Map<string, Server>();
 const datagramSockets = new Map<string, DatagramSocket>();
 
-/**
- * From now on, asks the previous process before listening on an address. No connection is lost, as both processes accept from one queue.
- */
+/** Makes each later `listen` ask the previous process first. No connection is lost, as both processes accept from one queue. */
 export function takeOverFrom(ask: AskPrevious): void {
   askPrevious = ask;
 }
 
-/** This process's answer to its successor. */
+/** Returns the listening socket at an address, for this process's successor. */
 export function listeningAt(where: string): Listening {
   const datagrams = datagramSockets.get(where);
   if (datagrams) return ListeningSocket.ofDatagrams(datagrams);
@@ -44,7 +42,7 @@ export function listeningAt(where: string): Listening {
   return typeof server.address() === 'string' ? true : ListeningSocket.of(server);
 }
 
-/** Throws PhotonError `port_taken` if the address is in use or does not exist. */
+/** Listens at an address. Throws PhotonError `port_taken` if the address is in use or does not exist. */
 export async function listen(server: Server, address: LocalAddress): Promise<void> {
   const where = formatAddress(address);
   if ('host' in address) return listenAt(server, { ...address, exclusive: true, reusePort: worker !== undefined }, { where });
@@ -52,7 +50,7 @@ export async function listen(server: Server, address: LocalAddress): Promise<voi
   if (isFirstWorker) await listenAtPath(server, address.path, { mode: 0o666, where });
 }
 
-/** The same for any address; `where` names it for the next process. */
+/** Listens at any address, on the previous process's socket if it has one. `where` names it for the next process. */
 export async function listenAt(server: Server, at: ListenOptions, details: ErrorDetails & { where: string }): Promise<void> {
   const received = await askPrevious(details.where);
   // Undocumented: a server can listen on the socket of another one.
@@ -61,7 +59,7 @@ export async function listenAt(server: Server, at: ListenOptions, details: Error
   servers.set(details.where, server);
 }
 
-/** The same for UDP. Only the first of several processes receives: in the others, the socket is closed, and the answer is false. */
+/** Listens for UDP. Only the first of several processes receives: in the others, it closes the socket and returns false. */
 export async function listenForDatagrams(socket: DatagramSocket, address: Address): Promise<boolean> {
   if (!isFirstWorker) {
     socket.close();

@@ -45,7 +45,7 @@ export class ListeningSocket {
   }
 }
 
-/** Undocumented, as the handle of a server. */
+/** Returns the handle of a UDP socket, which is undocumented, like that of a server. */
 function handleOf(socket: DatagramSocket): Handle {
   const state = Object.getOwnPropertySymbols(socket).find(({ description }) => description === 'state symbol');
   return (Reflect.get(socket, state ?? '') as { handle: Handle }).handle;
@@ -102,7 +102,7 @@ class Line {
     });
   }
 
-  /** Undefined if there is no answer. */
+  /** Asks the other process; undefined if there is no answer. */
   ask(question: string, ...args: unknown[]): Promise<Reply | undefined> {
     if (!this.#end.connected) return Promise.resolve(undefined);
     return new Promise((resolve) => {

@@ -15,7 +15,7 @@ export type DetectedProtocol = 'tls' | 'h2c' | 'http1' | 'opaque' | 'silent' | '
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 const tlsHandshake = 0x16;
 
-/** The protocol, or undefined while it is still ambiguous. Letters of a token (RFC 9110 §5.6.2) may be a method. */
+/** Returns the protocol, or undefined while it is still ambiguous. Letters of a token (RFC 9110 §5.6.2) may be a method. */
 export function classify(bytes: Uint8Array): Exclude<DetectedProtocol, 'silent' | 'closed'> | undefined {
   const [first] = bytes;
   if (first === undefined) return undefined;
@@ -33,12 +33,12 @@ function isMethodByte(byte: number): boolean {
   return (byte >= 0x41 && byte <= 0x5a) || (byte >= 0x61 && byte <= 0x7a) || byte === 0x2d || byte === 0x5f;
 }
 
-/** Never rejects. Leaves the stream paused, with all its bytes. */
+/** Detects the protocol. Never rejects. Leaves the stream paused, with all its bytes. */
 export function detect(clock: Clock, stream: Duplex, timeoutMs: number): Promise<DetectedProtocol> {
   return detectBy(classify, { clock, stream, timeoutMs });
 }
 
-/** The same on a mesh port, where the caller's sidecar may send a preamble. */
+/** Detects the protocol on a mesh port, where the caller's sidecar may send a preamble. */
 export function detectInbound(clock: Clock, stream: Duplex, timeoutMs: number): Promise<DetectedProtocol | 'preamble'> {
   const whole = (bytes: Uint8Array): 'preamble' | undefined => (bytes.length >= preambleBytes ? 'preamble' : undefined);
   return detectBy((bytes) => (beginsPreamble(bytes) ? whole(bytes) : classify(bytes)), { clock, stream, timeoutMs });

@@ -28,7 +28,7 @@ export class Alarm {
     this.#at = Number.POSITIVE_INFINITY;
   }
 
-  /** Permanently. */
+  /** Stops the alarm permanently. */
   stop(): void {
     this.clear();
     this.#giveUp?.();

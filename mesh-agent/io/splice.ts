@@ -59,7 +59,7 @@ export function resetStream(stream: Duplex): void {
   );
 }
 
-/** Node cannot reset a connection while it sends the end: it would fail with `reset EINVAL`, and never close the descriptor. */
+/** Resets a connection, except while it sends the end: Node would fail with `reset EINVAL`, and never close the descriptor. */
 function cutOff(connection: Socket, { writableEnded, writableFinished, writableLength }: Duplex): void {
   const isEnding = writableEnded && !writableFinished && writableLength === 0;
   if (connection.destroyed || connection.connecting || isEnding) connection.destroy();
@@ -198,7 +198,7 @@ class Splice implements Joined {
     from.resume();
   }
 
-  /** A stream that ended before it closed was not cut off: its last bytes are still on their way. */
+  /** Handles a closed stream. One that ended before it closed was not cut off: its last bytes are still on their way. */
   #gone(from: Duplex, to: Duplex): void {
     if (this.#finished || this.#lingering) return;
     if (!this.#ended.has(from) || to.destroyed) return this.#finish(this.#complete() ? 'done' : 'reset');
@@ -212,7 +212,7 @@ class Splice implements Joined {
     this.#linger(to);
   }
 
-  /** Closing with unread bytes resets the connection and loses sent data: read on until everything is sent, and a while longer. */
+  /** Reads on until everything is sent, and a while longer: closing with unread bytes resets the connection and loses sent data. */
   #linger(to: Duplex): void {
     const look = (): void => {
       if (to.writableFinished || to.destroyed || this.#clock.monotonic() - this.#movedAt > this.#options.halfClosedIdleMs)
@@ -222,7 +222,7 @@ class Splice implements Joined {
     this.#timer = this.#clock.after(lingerMs, contain(what, this, look));
   }
 
-  /** Both directions have ended, and everything is sent. */
+  /** Checks whether both directions have ended, and everything is sent. */
   #complete(): boolean {
     return this.#ended.size === 2 && this.#a.writableFinished && this.#b.writableFinished;
   }

@@ -18,7 +18,7 @@ export class UnreadBytes {
     this.movedAt = clock.monotonic();
   }
 
-  /** Call this last in an event, after a stream asked to wait and after it continued. Without streams nothing waits any more. */
+  /** Counts the waiting bytes; without streams, none. Call last in an event, after a stream asked to wait and after it continued. */
   count(...streams: readonly Duplex[]): void {
     const bytes = streams.reduce((sum, { destroyed, writableLength }) => sum + (destroyed ? 0 : writableLength), 0);
     const change = bytes - this.keptBytes;

@@ -51,7 +51,7 @@ export class AddressTable {
     return this.#records.open();
   }
 
-  /** Whether any addresses are known. Before that, a missing name may exist. */
+  /** Checks whether any addresses are known. Before that, a missing name may exist. */
   get isKnown(): boolean {
     return this.#records.isKnown;
   }
@@ -60,7 +60,7 @@ export class AddressTable {
     return this.#addresses.get(service);
   }
 
-  /** The names that only services of this stack know. */
+  /** Returns the names that only services of this stack know. */
   namesIn(stack: string | undefined): StackNames {
     if (stack === undefined) return noStack;
     const names = this.#stacks.get(stack) ?? stackNames(stack, this.#inUse);
@@ -68,7 +68,7 @@ export class AddressTable {
     return names;
   }
 
-  /** The UDP ports that a service can call, by their address: those of its stack, then those of stacks on a common network. */
+  /** Returns the UDP ports that a service can call, by their address: those of its stack, then those of stacks on a common network. */
   udpPortsFor(service: string): [address: string, target: string][] {
     if (this.#udpPorts.size === 0) return [];
     const known = new Set(this.namesIn(this.#inUse.find((one) => one.service === service)?.stack).values());
@@ -76,7 +76,7 @@ export class AddressTable {
     return found.slice(0, mostUdpPorts).map((one) => [one.address, calledName(one)]);
   }
 
-  /** The service, or its extra port, that has, or had, this address. */
+  /** Returns the service, or its extra port, that has, or had, this address. */
   serviceAt(address: string): string | undefined {
     return this.#services.get(address);
   }
@@ -136,8 +136,8 @@ export class AddressTable {
 }
 
 /**
- * A short name has precedence over an alias, and of equal aliases that of the first service. The names of other stacks on a common network
- * come last: they hide no service of the cluster, and no name with a dot, for which a stack would need a grant.
+ * Returns the names of a stack. A short name wins over an alias, and of equal aliases the first service's. The names of other stacks on a
+ * common network come last: they hide no service of the cluster, and no name with a dot, for which a stack would need a grant.
  */
 function stackNames(stack: string, addresses: readonly ServiceAddress[]): StackNames {
   const names = new Map<string, string>();

@@ -37,7 +37,7 @@ export class Budget {
       if (!callers.has(caller) && forwarded + dnsConnections === 0) this.#usage.delete(caller);
   }
 
-  /** Whether the caller may send another query now. */
+  /** Returns whether the caller may send another query now, and counts it if so. */
   takeQuery(caller: string): boolean {
     const usage = this.#of(caller);
     const now = this.#clock.monotonic();

@@ -15,11 +15,11 @@ export interface Caller {
   names: NamesOfCaller;
   /** See `Client`. */
   hasOwnServers?: boolean;
-  /** Whether the service may open another connection; if so, counts it. */
+  /** Checks whether the service may open another connection; if so, counts it. */
   admits(socket: Duplex): boolean;
   /** Serves a connection to another service. */
   call(socket: Socket, target: string): Promise<void>;
-  /** The same for the datagrams of a UDP client. */
+  /** Carries the datagrams of a UDP client to the target. */
   carry(stream: Duplex, target: string): Promise<void>;
 }
 
@@ -49,7 +49,7 @@ export class Callers {
     this.#subnets = [...bySize].sort(([one], [other]) => one - other);
   }
 
-  /** The tables of all clusters that the callers belong to. */
+  /** Returns the tables of all clusters that the callers belong to. */
   tables(): AddressTable[] {
     return [...this.#named.keys()];
   }

@@ -28,7 +28,7 @@ const isResponse = (packet: Buffer): boolean => packet.readUInt16BE(2) >> 15 ===
 const opcodeOf = (packet: Buffer): number => (packet.readUInt16BE(2) >> 11) & 0xf;
 export const rcodeOf = (packet: Buffer): number => packet.readUInt16BE(2) & 0xf;
 
-/** A code if the message is not a query that can be answered; undefined if it must be ignored. */
+/** Parses a query. Returns a code if it can't be answered, and undefined if it must be ignored. */
 export function parseQuery(packet: Buffer): Query | Rcode | undefined {
   // An answer to an answer could continue forever.
   if (packet.length < headerBytes || isResponse(packet)) return undefined;
@@ -49,7 +49,7 @@ export function parseQuery(packet: Buffer): Query | Rcode | undefined {
   }
 }
 
-/** Undefined if the name is compressed, which no question needs. */
+/** Returns the offset after the question; undefined if the name is compressed, which no question needs. */
 function endOfQuestion(packet: Buffer): number | undefined {
   let at = headerBytes;
   for (let length = packet[at]; length !== 0; length = packet[at]) {
@@ -59,7 +59,7 @@ function endOfQuestion(packet: Buffer): number | undefined {
   return at + 5;
 }
 
-/** An answer without content, also to a query that could not be read. */
+/** Returns an answer without content, also to a query that could not be read. */
 export function refusal(packet: Buffer, rcode: Rcode): Buffer {
   const header = Buffer.alloc(headerBytes);
   packet.copy(header, 0, 0, 4);
@@ -67,7 +67,7 @@ export function refusal(packet: Buffer, rcode: Rcode): Buffer {
   return header;
 }
 
-/** An answer of our own. */
+/** Encodes an answer of our own. */
 export function answerTo(query: Query, rcode: Rcode, records: { answers?: Answer[]; authorities?: Answer[] } = {}): Buffer {
   const desired = query.packet.readUInt16BE(2) & RECURSION_DESIRED;
   const isOwn = rcode !== rcodes.failed;
@@ -93,7 +93,7 @@ const edns: Answer = {
   options: [],
 };
 
-/** Whether a message answers this query, which was sent with this id. */
+/** Checks whether a message answers this query, which was sent with this id. */
 export function isAnswerTo(answer: Buffer, id: number, question: Buffer): boolean {
   if (answer.length < headerBytes || !isResponse(answer) || answer.readUInt16BE(0) !== id) return false;
   // A server that does not understand the query may leave out the question.
@@ -102,7 +102,6 @@ export function isAnswerTo(answer: Buffer, id: number, question: Buffer): boolea
   return repeated.equals(question) || repeated.toString('latin1').toLowerCase() === question.toString('latin1').toLowerCase();
 }
 
-/** The same message with another id. */
 export function withId(packet: Buffer, id: number): Buffer {
   const copy = Buffer.from(packet);
   copy.writeUInt16BE(id, 0);
@@ -111,14 +110,14 @@ export function withId(packet: Buffer, id: number): Buffer {
 
 const lengthBytes = 2;
 
-/** A message as it is sent over TCP. */
+/** Puts the length before a message, as it is sent over TCP. */
 export function framed(message: Buffer): Buffer {
   const length = Buffer.alloc(lengthBytes);
   length.writeUInt16BE(message.length);
   return Buffer.concat([length, message]);
 }
 
-/** The first message of bytes from TCP, once it is complete. */
+/** Returns the first message of bytes from TCP, once it is complete. */
 export function firstMessage(received: Buffer): Buffer | undefined {
   const end = received.length < lengthBytes ? Number.POSITIVE_INFINITY : lengthBytes + received.readUInt16BE(0);
   return received.length < end ? undefined : received.subarray(lengthBytes, end);

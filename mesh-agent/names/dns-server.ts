@@ -59,14 +59,14 @@ export class DnsServer {
     this.#budget = options.budget;
   }
 
-  /** Whether the caller may send another query now. Asked first, as this decides what a flood costs. */
+  /** Checks whether the caller may send another query now. Asked first, as this decides what a flood costs. */
   admits({ caller }: Client): boolean {
     const isWithin = this.#budget.takeQuery(caller);
     if (!isWithin) this.#counted('over_budget', undefined);
     return isWithin;
   }
 
-  /** The answer, or undefined if there is none. */
+  /** Returns the answer, or undefined if there is none. */
   async answer(packet: Buffer, client: Client, isLong: boolean): Promise<Buffer | undefined> {
     const query = parseQuery(packet);
     if (query === undefined) return this.#counted('malformed', undefined);

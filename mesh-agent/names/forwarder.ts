@@ -40,7 +40,7 @@ export class Forwarder {
     this.#options = options;
   }
 
-  /** The answer, or undefined if no server has one. */
+  /** Returns the answer, or undefined if no server has one. */
   async forward(question: Question): Promise<Buffer | undefined> {
     const servers = await this.#options.resolvers.current();
     for (const server of this.#silent.keys()) if (!servers.includes(server)) this.#silent.delete(server);

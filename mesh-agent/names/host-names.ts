@@ -10,7 +10,7 @@ export interface HostScope {
   own: StackNames;
 }
 
-/** Service of a host name, or undefined if it is not a name of this cluster. */
+/** Returns the service of a host name; undefined if it is not a name of this cluster. */
 export function serviceOfHost(host: string, { clusterId, own }: HostScope): string | undefined {
   const name = host.toLowerCase().replaceAll('_', '-').replace(/\.$/, '');
   for (const suffix of [`.${clusterId}.mesh`, '.mesh', '']) {

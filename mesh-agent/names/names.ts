@@ -101,7 +101,7 @@ export class Names {
     this.#refusals = new RefusalLog(ports);
   }
 
-  /** The services of this machine that may call others. */
+  /** Sets the services of this machine that may call others. */
   follow(callers: readonly Caller[]): void {
     this.#callers.replace(callers);
     this.#budget.keep(new Set(callers.map(({ service }) => service)));
@@ -111,7 +111,7 @@ export class Names {
     this.#updateQueues();
   }
 
-  /** The packet filter sends queries of containers to their gateway, and those of processes to an address of their service. */
+  /** Opens each caller's sockets: the firewall sends queries of containers to their gateway, those of processes to a service address. */
   #updateQueues(): void {
     const { port } = this.#config;
     if (this.#isClosed || !this.#listeners.has(`${this.#dnsAddress}:${port}`)) return;
@@ -130,7 +130,7 @@ export class Names {
     for (const [where, open] of desired) if (!this.#queues.has(where)) this.#queues.set(where, this.#openQueue(where, open));
   }
 
-  /** After a failure, the socket for all addresses receives the caller's queries, and the next update tries again. */
+  /** Opens a caller's socket. After a failure, the one for all addresses receives its queries, and the next update tries again. */
   #openQueue(where: string, open: () => Promise<Listener | undefined>): Promise<Listener | undefined> {
     return open().catch((err: unknown) => {
       this.#queues.delete(where);
@@ -200,7 +200,7 @@ export class Names {
     return { leave: () => (closeServer(server), Promise.resolve()) };
   }
 
-  /** Undefined if another process of this program answers the queries. */
+  /** Receives DNS queries over UDP; undefined if another process of this program answers them. */
   async #receive(address: { host: string; port: number }): Promise<Listener | undefined> {
     const socket = createSocket({ type: 'udp4', reusePort: true });
     const open = new Set<Promise<void>>();
@@ -225,7 +225,7 @@ export class Names {
     };
   }
 
-  /** The same for the virtual address of a UDP port. Only a socket of its own shows to which address a datagram was sent. */
+  /** Receives datagrams at the virtual address of a UDP port. Only a socket of its own shows to which address one was sent. */
   async #relay(address: { host: string; port: number }, target: string): Promise<Listener | undefined> {
     const socket = createSocket({ type: 'udp4', reusePort: true });
     const flows = new UdpFlows(socket, target, this.#ports.clock);
@@ -257,7 +257,7 @@ export class Names {
     else if (port !== 0 && socket.getSendQueueSize() < maxSendBytes) socket.send(answer, port, address, () => undefined);
   }
 
-  /** The sender of a DNS query. The machine's own processes may ask too. */
+  /** Returns the sender of a DNS query. The machine's own processes may ask too. */
   #clientAt(address: string): Client | undefined {
     const caller = this.#callers.at(address);
     if (caller) {

@@ -20,7 +20,7 @@ export class RefusalLog {
     this.#ports = ports;
   }
 
-  /** `service`: the caller, if it is known. */
+  /** Counts and perhaps logs a refusal. `service`: the caller, if it is known. */
   note(remote: string, { service, reason, message }: { service: string; reason: string; message: string }): void {
     const { clock, log, metrics } = this.#ports;
     metrics.refusals.inc({ service, reason });

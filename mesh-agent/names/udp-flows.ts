@@ -68,7 +68,7 @@ export class UdpFlows {
     this.#isClosed = true;
   }
 
-  /** Undefined if the caller has too many connections. */
+  /** Opens the flow of a UDP client; undefined if the caller has too many connections. */
   #open(caller: Sender, { address, port }: { address: string; port: number }): Flow | undefined {
     const stream = new DatagramStream((datagram, done) => {
       if (this.#isClosed) return done();

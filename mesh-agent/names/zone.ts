@@ -24,7 +24,7 @@ export interface Asker {
   address: string;
 }
 
-/** Undefined for a name that is not of the cluster. `own`: names of the caller's stack; undefined if they are not loaded yet. */
+/** Answers a name of the cluster; undefined for others. `own`: names of the caller's stack; undefined if they are not loaded yet. */
 export function answerLocally(query: Query, table: Known, own: StackNames | undefined, asker?: Asker): Local | undefined {
   const isMesh = /\.mesh\.?$/i.test(query.name);
   const service = serviceOfHost(query.name, { clusterId: table.clusterId, own: own ?? noStack });
@@ -38,7 +38,7 @@ export function answerLocally(query: Query, table: Known, own: StackNames | unde
   return isMesh ? { result: 'absent', answer: answerTo(query, rcodes.noSuchName, { authorities: [missing('mesh')] }) } : undefined;
 }
 
-/** The answer to the query of `doctor`, whose container belongs to no service; undefined for any other packet. */
+/** Returns the answer to the query of `doctor`, whose container belongs to no service; undefined for any other packet. */
 export function answerTrial(packet: Buffer, dnsAddress: string): Buffer | undefined {
   const query = parseQuery(packet);
   return typeof query === 'object' && query.name === trialHost ? found(query, dnsAddress) : undefined;

@@ -60,7 +60,7 @@ export class Balancer {
     this.#random = random;
   }
 
-  /** One of the candidates, or undefined if none accepts another call. */
+  /** Chooses one of the candidates; undefined if none accepts another call. */
   choose<C extends Candidate>(candidates: readonly C[], { max_requests, prefer_local }: Preference): C | undefined {
     const now = this.#clock.monotonic();
     const isGood = ({ key }: C): boolean => {
@@ -88,7 +88,7 @@ export class Balancer {
     return this.load(key).ejectedUntil > this.#clock.monotonic();
   }
 
-  /** If too few are healthy, adds the ejected ones with the earliest return. */
+  /** Returns the healthy candidates, and if they are too few, adds the ejected ones with the earliest return. */
   #atLeast<C extends Candidate>(floor: number, healthy: C[], free: readonly C[]): readonly C[] {
     if (healthy.length >= floor) return healthy;
     const until = ({ key }: C): number => this.load(key).ejectedUntil;
@@ -106,7 +106,7 @@ export class Balancer {
     return this.#random.next() * (costA + costB) < costB ? a : b;
   }
 
-  /** The measurements of an endpoint, if it was called before. */
+  /** Returns the measurements of an endpoint, if it was called before. */
   known(key: string): Load | undefined {
     return this.#loads.get(key);
   }
@@ -124,7 +124,7 @@ export class Balancer {
     this.load(key).underWay++;
   }
 
-  /** `latencyMs` is undefined if the call was cancelled and says nothing about the endpoint. */
+  /** Records the end of a call. `latencyMs` is undefined if it was cancelled and says nothing about the endpoint. */
   end(key: string, outcome: { ok: true; latencyMs: number | undefined } | { ok: false }): void {
     const load = this.load(key);
     if (outcome.ok) {

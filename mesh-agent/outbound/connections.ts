@@ -71,7 +71,7 @@ export class Connections {
     this.#routing = routing;
   }
 
-  /** Reusable connections to an endpoint. */
+  /** Returns the reusable connections to an endpoint. */
   keptFor(target: string, route: Route): Kept {
     const known = this.#byRoute.get(route);
     if (known) return known;
@@ -134,7 +134,7 @@ export class Connections {
     return stream;
   }
 
-  /** Call this after a change of discovery, policies, revocations or the identity. */
+  /** Drops the connections that are outdated. Call after a change of discovery, policies, revocations or the identity. */
   changed(): void {
     const current = new Set<string>();
     for (const target of new Set([...this.#kept.values()].map((kept) => kept.target)))
@@ -188,7 +188,6 @@ export class Connections {
     for (const stream of this.#live.keys()) resetStream(stream);
   }
 
-  /** All open connections. */
   live(): LiveConnection[] {
     return [...this.#live.values()].map(({ target, endpoint, transport, since }) => ({ target, endpoint, transport, since }));
   }

@@ -66,7 +66,7 @@ function parseAbsolute(target: string): { host: string; path: string } {
   return { host: found[1], path: rest.startsWith('?') ? `/${rest}` : rest };
 }
 
-/** Without port and brackets. */
+/** Returns a host without port and brackets. */
 export function hostnameOf(host: string): string {
   return host.replace(/:[0-9]*$/, '').replace(/^\[|\]$/g, '');
 }
@@ -76,7 +76,7 @@ function portIn(host: string): number | undefined {
   return digits === undefined ? undefined : Number(digits);
 }
 
-/** The target of `CONNECT name:port`. Throws CallFailure. */
+/** Parses the target of `CONNECT name:port`. Throws CallFailure. */
 export function connectTarget(authority: string, scope: HostScope): CalledPort {
   const found = /^([^:\s]+):([0-9]{1,5})$/.exec(authority);
   const service = found?.[1] === undefined ? undefined : serviceOfHost(found[1], scope);

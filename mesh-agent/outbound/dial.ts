@@ -41,7 +41,7 @@ export interface Dialled {
   fingerprintSha256: string | undefined;
 }
 
-/** Throws CallFailure connect_failed, identity_mismatch or no_identity. */
+/** Connects to an endpoint. Throws CallFailure connect_failed, identity_mismatch or no_identity. */
 export async function dial(options: DialOptions): Promise<Dialled> {
   const { transport, identity } = options;
   if (transport !== 'plain' && !identity) {

@@ -118,7 +118,7 @@ export class Outbound {
     }
   }
 
-  /** `opaque` for a service of protocol `tcp`, where the server may speak first. */
+  /** Detects the protocol of a connection; `opaque` for a service of protocol `tcp`, where the server may speak first. */
   async #spokenTo(service: string, socket: Socket): Promise<DetectedProtocol> {
     const { calls, clock, limits } = this.#options;
     try {
@@ -161,7 +161,7 @@ export class Outbound {
     if (this.#leavesAt !== undefined) this.#leaveSessions();
   }
 
-  /** `isChecked`: the caller is known to be this service. */
+  /** Admits or refuses a connection. `isChecked`: the caller is known to be this service. */
   #admit(socket: Socket, { isHttp, isChecked }: { isHttp: boolean; isChecked: boolean }): boolean {
     const { client, service } = this.#options;
     socket.on('error', () => undefined);
@@ -228,7 +228,7 @@ export class Outbound {
     });
   }
 
-  /** If the service is unknown, the log still names it. */
+  /** Sets the target of a call, first by its service, so that the log names even an unknown one. */
   async #address(call: Call, called: CalledPort): Promise<void> {
     call.target = called.service;
     call.target = await this.#options.calls.nameOf(called);
@@ -261,7 +261,7 @@ export class Outbound {
     }
   }
 
-  /** Throws CallFailure before any data was sent to the local peer. */
+  /** Forwards a connection as a whole. Throws CallFailure before any data was sent to the local peer. */
   async #pass(socket: Duplex, target: string): Promise<void> {
     const unasked = { method: undefined, path: undefined, traceparent: undefined };
     const call: Call = { protocol: 'tcp', target, ...unasked, startedAt: this.#options.clock.monotonic() };

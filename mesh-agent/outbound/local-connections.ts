@@ -47,7 +47,7 @@ export interface LocalPortOptions {
   clock: Clock;
 }
 
-/** Throws PhotonError `port_taken`. */
+/** Opens a port for the app. Throws PhotonError `port_taken`. */
 export async function openLocalPort({ address, take, closeIdle, clock }: LocalPortOptions): Promise<LocalPort> {
   const open = new LocalConnections();
   const onConnection = (socket: Socket): Promise<void> => {

@@ -14,7 +14,7 @@ export class Waiting {
     this.#maxPerService = maxPerService;
   }
 
-  /** Whether another call may wait for the service. */
+  /** Checks whether another call may wait for the service. */
   hasRoom(service: string): boolean {
     return (this.#waiting.get(service)?.size ?? 0) < this.#maxPerService;
   }

@@ -59,7 +59,7 @@ export class Routing {
     this.#options = options;
   }
 
-  /** `service`: with its port, if it is an extra one. Undefined if it is not watched. */
+  /** Returns the routes to `service`, which includes the port if that is an extra one; undefined if it is not watched. */
   table(service: string): RoutingTable | undefined {
     const found = this.#tables.get(service);
     if (found) return found;
@@ -70,7 +70,7 @@ export class Routing {
     return table;
   }
 
-  /** How a new connection to an endpoint of this kind would be secured now. */
+  /** Returns how a new connection to an endpoint of this kind would be secured now. */
   dial(service: string, target: Target, hasMeshPort: boolean): Dial {
     return dialOf(this.resolution(service, target), { meshMode: target.meshMode, hasMeshPort });
   }
@@ -104,7 +104,7 @@ export class Routing {
     return { canaries, replicas, near: replicas.filter(({ key }) => here.has(key)) };
   }
 
-  /** How calls to a service are secured from this side. */
+  /** Returns how calls to a service are secured from this side. */
   resolution(service: string, target: Target): Resolution {
     const { environment, discovery, service: source, settings } = this.#options;
     return resolvePolicy({

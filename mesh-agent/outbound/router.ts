@@ -97,13 +97,13 @@ export class Calls {
     this.#seenBefore = options.takesOver ? this.#budgetAt : Number.NEGATIVE_INFINITY;
   }
 
-  /** The current knowledge of a target. Throws CallFailure overloaded, discovery_unavailable, unknown_service or no_port. */
+  /** Returns the current knowledge of a target. Throws CallFailure overloaded, discovery_unavailable, unknown_service or no_port. */
   find(target: string): Target | Promise<Target> {
     const found = this.#options.discovery.current(target);
     return found?.exists && found.hasPort ? found : this.#waitForTarget(target);
   }
 
-  /** The name of the called port: outside of stacks, ports that the service does not have lead to its main one. Throws like `find`. */
+  /** Returns the name of the called port: outside of stacks, a port that the service lacks leads to its main one. Throws like `find`. */
   nameOf({ port, service }: CalledPort): string | Promise<string> {
     if (port === undefined) return service;
     const name = calledName({ service, port });
@@ -170,7 +170,7 @@ export class Calls {
     });
   }
 
-  /** The same for a request over HTTP/2. */
+  /** Forwards a request over HTTP/2. */
   relay(target: string, request: Http2Request, head: readonly Field[]): Promise<Carried> {
     const options = { request, head, clock: this.#options.clock };
     return this.#carry(target, {
@@ -185,7 +185,7 @@ export class Calls {
     });
   }
 
-  /** Call this after a change of discovery, policies, revocations or the identity. */
+  /** Updates routes and connections. Call after a change of discovery, policies, revocations or the identity. */
   changed(): void {
     this.#routing.changed();
     this.#connections.changed();
@@ -204,12 +204,11 @@ export class Calls {
     this.#connections.abort();
   }
 
-  /** All open connections. */
   live(): LiveConnection[] {
     return this.#connections.live();
   }
 
-  /** The measurements of a called service's endpoints, for the balancing. */
+  /** Returns the measurements of a called service's endpoints, for the balancing. */
   ways(target: string): CallPathView[] {
     const now = this.#options.clock.monotonic();
     return (this.#routing.table(target)?.routes ?? []).flatMap(({ key, transport }) => {
@@ -228,7 +227,7 @@ export class Calls {
     });
   }
 
-  /** How calls to each called service are secured. */
+  /** Returns how calls to each called service are secured. */
   pairs(): PairView[] {
     const services = [...this.#options.discovery.targets()].filter(([name]) => parseCalledName(name).port === undefined);
     return services.map(([service, target]) => {
@@ -280,8 +279,8 @@ export class Calls {
   }
 
   /**
-   * The other endpoints that may get a request which `first` may have received. The request may crash its app, so one whose last call has not
-   * failed must remain. That does not hold after a silent machine: the kernel of a crashed app still responds.
+   * Returns the other endpoints that may get a request which `first` may have received. The request may crash its app, so one whose last
+   * call has not failed must remain. That does not hold after a silent machine: the kernel of a crashed app still responds.
    */
   #spareRoutes(call: PendingCall, first: Route, isSilent: boolean): readonly Route[] {
     const others = this.#untried(call).filter(({ key }) => key !== first.key);
@@ -340,7 +339,7 @@ export class Calls {
     }
   }
 
-  /** The endpoint for the next attempt, or undefined if none can be called now. */
+  /** Returns the endpoint for the next attempt, or undefined if none can be called now. */
   #choose({ session, target, tried, traffic }: PendingCall): Route | undefined {
     const table = this.#routing.table(target);
     const routes = table?.routes ?? [];
@@ -355,7 +354,7 @@ export class Calls {
     return this.#balancer.choose(fresh.length > 0 ? fresh : routes, traffic);
   }
 
-  /** The same, but waits for an endpoint if one is likely to appear. Throws CallFailure. */
+  /** Returns the endpoint for the next attempt, and waits for one if it is likely to appear. Throws CallFailure. */
   async #next(call: PendingCall): Promise<Route> {
     for (;;) {
       const route = this.#choose(call);
@@ -367,7 +366,7 @@ export class Calls {
     }
   }
 
-  /** Why no endpoint can be called now, and whether waiting may help. */
+  /** Returns why no endpoint can be called now, and whether waiting may help. */
   #whyNoRoute({ target }: PendingCall): { failure: CallFailure; mayChange: boolean } {
     const table = this.#routing.table(target);
     if (table?.refused !== undefined)
@@ -397,7 +396,7 @@ export class Calls {
     metrics.retries.inc({ source: service, target });
   }
 
-  /** False if the call has waited long enough, or the queue is full. */
+  /** Waits for a change; false if the call has waited long enough, or the queue is full. */
   async #wait(call: PendingCall): Promise<boolean> {
     const { clock, limits } = this.#options;
     const { target, traffic, startedAt, deadline } = call;
@@ -451,10 +450,10 @@ export class Calls {
   }
 }
 
-/** Only a sidecar reports failures of the mesh: an app could make its caller repeat a request without limit. */
+/** Returns the fields to drop from a response. Only a sidecar reports failures of the mesh: an app could cause retries without limit. */
 const droppedFrom = ({ hasSidecar }: Route) => (hasSidecar ? noneDropped : ownInAnswers);
 
-/** The called mesh agent could not reach its app: another instance may work. */
+/** Returns a failure if the called mesh agent could not reach its app: another instance may work. */
 function appUnreachable(code: string): CallFailure | undefined {
   return code === 'app_unreachable' ? new CallFailure(code, "the instance's mesh agent could not reach the app") : undefined;
 }

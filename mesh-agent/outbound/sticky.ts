@@ -11,13 +11,13 @@ import type { Route } from './route-table.ts';
 /** The session of one request. */
 export interface Session {
   isAt(route: Route): boolean;
-  /** The field, with CR LF, that moves the client to the instance; empty if it is there. */
+  /** Returns the field, with CR LF, that moves the client to the instance; empty if it is there. */
   cookieFor(route: Route): string;
 }
 
 const tokenOf = oncePer((route: Route) => sha256Hex(route.instanceId).slice(0, 16));
 
-/** Undefined unless Caddy has marked the request as sticky. */
+/** Returns the session of a request; undefined unless Caddy has marked it as sticky. */
 export function sessionOf(target: string, fields: Fields): Session | undefined {
   if (fields.count(stickyHeader) === 0) return undefined;
   // Several services can share a host name.

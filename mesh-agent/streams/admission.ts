@@ -49,7 +49,7 @@ export class Admission {
     this.#all = new Share(limits.clientConnections / 2, clock.monotonic());
   }
 
-  /** The check for one route: whether a client may open a connection; if so, it counts until it closes. */
+  /** Returns the check for one route: whether a client may open a connection; if so, it counts until it closes. */
   forRoute(): (connection: Duplex, remote: string) => boolean {
     const { clientConnections: most } = this.#limits;
     let sweptAt = this.#clock.monotonic();

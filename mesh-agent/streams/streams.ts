@@ -71,7 +71,7 @@ export class Streams {
     return this.#listenInTurn();
   }
 
-  /** Those of the routes that do not listen at all their addresses, by `streamName`: why not. Undefined if there are none. */
+  /** Returns by `streamName` why routes do not listen at all their addresses; undefined if all do. */
   closed(configs: readonly StreamConfig[]): Record<string, string> | undefined {
     const closed = configs.flatMap((config) => {
       const { problem } = this.#routes.get(JSON.stringify(config)) ?? { problem: pending };
@@ -151,7 +151,7 @@ export class Streams {
     }
   }
 
-  /** The address '' is all of them. */
+  /** Opens the sockets of a route. The address '' means all addresses. */
   async #listenAt(route: Route, addresses: readonly string[]): Promise<void> {
     const { clock, log, random } = this.#options;
     closeSockets(route, addresses);
@@ -215,7 +215,7 @@ function closeSockets({ sockets }: Route, except: readonly string[] = []): void 
   }
 }
 
-/** Without link-local addresses, and without the bridges of containers, of which a machine may have hundreds. */
+/** Lists this machine's addresses, without link-local ones and those of containers' bridges, of which it may have hundreds. */
 function ownAddresses(): string[] {
   const interfaces = Object.entries(networkInterfaces()).filter(([name]) => !/^br-[0-9a-f]{12}$/.test(name));
   return [...new Set(interfaces.flatMap(([, all = []]) => all.flatMap(({ address, scopeid }) => (scopeid ? [] : [address]))))];

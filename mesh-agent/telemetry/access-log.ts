@@ -43,7 +43,7 @@ export class AccessLog {
     this.#random = random;
   }
 
-  /** Whether to log a call with this result. */
+  /** Checks whether to log a call with this result. */
   wants(status: number | undefined, code: string | undefined): boolean {
     if (this.#mode === 'off') return false;
     const isFailure = code !== undefined || (status !== undefined && status >= 500);

@@ -24,7 +24,7 @@ const boundsS = [0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 30];
 export class CallTally {
   readonly #series = new Map<string, Series>();
 
-  /** `headMs`: time until the response began, if there was one. */
+  /** Counts a call. `headMs`: time until the response began, if there was one. */
   note(source: string, target: string, mode: string, status: string | number, headMs: number | undefined): void {
     const key = `${target}|${status}|${mode}|${source}`;
     let series = this.#series.get(key);

@@ -22,7 +22,7 @@ export function createMeshMetrics(registry: Registry): MeshMetrics {
   const name = (suffix: string): string => `photoncloud_mesh_${suffix}`;
   const counter = <L extends string>(suffix: string, help: string, labelNames: L[]): Counter<L> =>
     new Counter({ name: name(suffix), help, labelNames, registers: [registry] });
-  /** `aggregator`: how the values of several worker processes become one. */
+  /** Creates a gauge. `aggregator`: how the values of several worker processes become one. */
   const gauge = <L extends string>(suffix: string, help: string, labelNames: L[], aggregator: 'sum' | 'min' | 'max' = 'sum'): Gauge<L> =>
     new Gauge({ name: name(suffix), help, labelNames, aggregator, registers: [registry] });
   const calls = new CallTally();

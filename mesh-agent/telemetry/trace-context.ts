@@ -10,7 +10,7 @@ const idBytes = 24;
 const drawn = Buffer.alloc(idBytes * 256);
 let at = drawn.length;
 
-/** A traceparent of a new trace. */
+/** Returns a traceparent of a new trace. */
 export function beginTrace(): string {
   if (at === drawn.length) {
     randomFillSync(drawn);

@@ -44,7 +44,7 @@ export interface AnswerOutcome {
   check: (asked: Asked, answer: Message) => Promise<void> | void;
 }
 
-/** Truncated, or answered by the mesh with an error. */
+/** Checks whether a response is truncated, or is an error of the mesh. */
 export const isFailure = ({ fields: answer, ended, reset: code }: Message): boolean =>
   (!ended && code !== 'NO_ERROR') || valueOf(answer, 'x-photoncloud-error') !== undefined;
 

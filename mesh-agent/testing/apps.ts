@@ -47,7 +47,7 @@ async function listening(server: Server): Promise<App> {
   return { port, close };
 }
 
-/** The path selects the framing of the response. */
+/** Starts an HTTP/1 app. The path selects the framing of the response. */
 function http1(): Promise<App> {
   const server = createHttp1((req, res) => {
     seen.emit('http1 begun');
@@ -117,7 +117,7 @@ async function grpc(): Promise<App> {
   return { port, close: () => server.forceShutdown() };
 }
 
-/** The path selects whether the response is one frame. */
+/** Starts a websocket app. The path selects whether the response is one frame. */
 async function websocket(): Promise<App> {
   const http = createHttp1();
   const server = new WebSocketServer({ server: http });

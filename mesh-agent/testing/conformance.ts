@@ -89,7 +89,7 @@ export class Trial {
   }
 }
 
-/** How the other end has closed its connection. */
+/** Returns how the other end has closed its connection. */
 export function endOf({ heard }: Peer): string {
   const last = heard.findLast(({ kind }) => kind === kinds.goaway);
   return last ? `connection error ${codes[last.payload.readUInt32BE(4)]}` : 'closed';

@@ -28,7 +28,7 @@ function prepared(source: string, place: string): string {
   return lines.map(call).join('\n');
 }
 
-/** On one line, the innermost first. */
+/** Lists the callers on one line, the innermost first. */
 function callers({ stack = '' }: Error): string {
   return [...stack.matchAll(/at (?:async )?(.*?)(?: \(.*)?$/gm)]
     .slice(2)

@@ -115,7 +115,7 @@ export class MeshClock extends SimulatedClock {
     await waitFor(what, async () => (await holds()) || this.advance(stepMs));
   }
 
-  /** The same until `work` has ended. */
+  /** Advances the clock until `work` has ended. */
   async runDuring<T>(work: Promise<T>, stepMs?: number): Promise<T> {
     let hasEnded = false;
     const end = (): boolean => (hasEnded = true);
@@ -153,7 +153,7 @@ export class Mesh {
     this.store = this.memory.client('operator');
   }
 
-  /** On a MeshClock, agents notice a changed file only on `reload`, or when time advances. */
+  /** Creates a mesh. On a MeshClock, agents notice a changed file only on `reload`, or when time advances. */
   static async create(environment: 'dev' | 'prod' = 'dev', clock: Clock = systemClock): Promise<Mesh> {
     const mesh = new Mesh(await ownDirectory('run', 'mesh'), environment, clock);
     await mkdir(join(mesh.dir, defaultConfigDir));
@@ -169,7 +169,6 @@ export class Mesh {
     );
   }
 
-  /** The agent that was started first. */
   get agent(): MeshAgent {
     const [agent] = this.agents;
     assert.ok(agent, 'no agent was started');
@@ -284,7 +283,7 @@ export class Mesh {
     return issued;
   }
 
-  /** Each agent has its own directory. */
+  /** Writes the file of a service. Each agent has its own directory. */
   async place(file: ServiceFile, configDir = defaultConfigDir): Promise<void> {
     await mkdir(join(this.dir, configDir), { recursive: true });
     await this.#replace(join(configDir, `${file.name}.toml`), this.toml(file));

@@ -68,7 +68,7 @@ export function frame(kind: number, flags: number, stream: number, payload: Uint
   return Buffer.concat([head, payload]);
 }
 
-/** The first frame of the bytes, or undefined if it is incomplete. */
+/** Returns the first frame of the bytes, or undefined if it is incomplete. */
 export function firstFrame(bytes: Buffer): Frame | undefined {
   if (bytes.length < frameHeadBytes) return undefined;
   const end = frameHeadBytes + bytes.readUIntBE(0, 3);

@@ -37,7 +37,7 @@ export function literal(name: string | number, value: string, written: keyof typ
   return Buffer.concat([...named, text(value)]);
 }
 
-/** Without any compression. */
+/** Encodes fields without any compression. */
 export const fields = (...all: (readonly [name: string, value: string])[]): Buffer =>
   Buffer.concat(all.map(([name, value]) => literal(name, value)));
 
@@ -58,7 +58,7 @@ export class FieldReader {
     this.#owesSize ||= most < this.#size;
   }
 
-  /** Throws if the block is invalid. */
+  /** Decodes a header block. Throws if the block is invalid. */
   read(block: Buffer): Field[] {
     const read: Field[] = [];
     const cursor = new Cursor(block);

@@ -322,7 +322,7 @@ const forms: readonly (readonly [flags: number, length?: number])[] = [
 ];
 const ofConnection: readonly number[] = [kinds.settings, kinds.ping, kinds.goaway];
 
-/** What is wrong with a frame by itself. */
+/** Returns what is wrong with a frame by itself. */
 function faultOf({ kind, flags, stream, payload }: Frame, own: ReadonlyMap<number, number>): string | undefined {
   const [known = 0, length = payload.length] = forms[kind] ?? [];
   if (!forms[kind]) return 'an unknown kind';
@@ -337,7 +337,7 @@ function faultOf({ kind, flags, stream, payload }: Frame, own: ReadonlyMap<numbe
 const pseudo = { request: [':method', ':scheme', ':path', ':authority'], answer: [':status'], trailers: [] } as const;
 const ofOneHop = ['connection', 'proxy-connection', 'keep-alive', 'transfer-encoding', 'upgrade'];
 
-/** What is wrong with the fields of a message (§8.2, §8.3). */
+/** Returns what is wrong with the fields of a message (§8.2, §8.3). */
 function malformed(fields: readonly Field[], kind: keyof typeof pseudo): string | undefined {
   const names = fields.map(({ name }) => name);
   const own = names.filter((name) => name.startsWith(':'));

@@ -31,7 +31,6 @@ export class Wire {
     });
   }
 
-  /** A wire to a local port. */
   static async to(port: number): Promise<Wire> {
     const wire = new Wire(port);
     await once(wire.#server.listen(0, '127.0.0.1'), 'listening');
@@ -71,7 +70,7 @@ async function carry(from: Socket, to: Socket, treatment: () => Treatment): Prom
   }
 }
 
-/** Throws if the connection must be reset, or was. */
+/** Passes bytes on as the treatment says. Throws if the connection must be reset, or was. */
 async function treat(bytes: Buffer, to: Socket, treatment: Treatment): Promise<void> {
   switch (treatment.kind) {
     case 'pass':

@@ -47,7 +47,7 @@ export interface AgentRequest {
   answerMs?: number;
 }
 
-/** The output in a response, as it arrives. Throws as `readLines`. */
+/** Yields the output in a response, as it arrives. Throws as `readLines`. */
 export async function* readItems(request: AgentRequest): AsyncGenerator<LogItem[]> {
   for await (const lines of readLines(request)) {
     const items = lines.flatMap((line) => itemOf(line) ?? []);
@@ -55,7 +55,7 @@ export async function* readItems(request: AgentRequest): AsyncGenerator<LogItem[
   }
 }
 
-/** Instances that are gone. Throws as `readLines`. */
+/** Yields the instances that are gone. Throws as `readLines`. */
 export async function* readGone(request: AgentRequest): AsyncGenerator<GoneInstance[]> {
   for await (const lines of readLines(request))
     yield lines.flatMap(({ ended_at, instance_id, service }) =>
@@ -63,17 +63,17 @@ export async function* readGone(request: AgentRequest): AsyncGenerator<GoneInsta
     );
 }
 
-/** The usage of a node and its instances. Throws as `readLines`. */
+/** Yields the usage of a node and its instances. Throws as `readLines`. */
 export async function* readUsage(request: AgentRequest): AsyncGenerator<NodeLoad> {
   for await (const lines of readLines(request)) yield* lines.map(parseNodeLoad);
 }
 
-/** The usage of a service in the last hour. Throws as `readLines`. */
+/** Yields the usage of a service in the last hour. Throws as `readLines`. */
 export async function* readHistory(request: AgentRequest): AsyncGenerator<History> {
   for await (const lines of readLines(request)) yield* lines.map(parseHistory);
 }
 
-/** The recent calls of the instances of a service. Throws as `readLines`. */
+/** Yields the recent calls of the instances of a service. Throws as `readLines`. */
 export async function* readCalls(request: AgentRequest): AsyncGenerator<InstanceCalls> {
   for await (const lines of readLines(request)) {
     for (const line of lines) {
@@ -83,7 +83,7 @@ export async function* readCalls(request: AgentRequest): AsyncGenerator<Instance
   }
 }
 
-/** The volumes of a node; none for a deletion. Throws as `readLines`, and `conflict` if the volume to delete is in use. */
+/** Yields the volumes of a node; none for a deletion. Throws as `readLines`, and `conflict` if the volume to delete is in use. */
 export async function* readVolumes(request: AgentRequest): AsyncGenerator<NodeVolume[]> {
   for await (const lines of readLines(request)) yield lines.flatMap((line) => parseNodeVolume(line) ?? []);
 }
@@ -100,7 +100,7 @@ export async function reachAgent(server: AgentServer): Promise<void> {
   socket.destroySoon();
 }
 
-/** The response to a request with these headers, whatever its status. Throws `api_unreachable`. */
+/** Returns the response to a request with these headers, whatever its status. Throws `api_unreachable`. */
 export async function requestUpgrade(request: AgentRequest, headers: OutgoingHttpHeaders): Promise<OpenResponse> {
   const { method, own, path, server, signal, answerMs: limitMs = answerMs } = request;
   try {
@@ -156,8 +156,8 @@ function addressOf({ host, port }: AgentServer): string {
 type Fields = Record<string, unknown>;
 
 /**
- * The objects in a response, as they arrive. Throws `not_found`, `api_denied` or `policy_refused` if the agent refuses the request, and
- * `api_unreachable` if the response does not come or ends early.
+ * Yields the objects in a response, as they arrive. Throws `not_found`, `api_denied` or `policy_refused` if the agent refuses the request,
+ * and `api_unreachable` if the response does not come or ends early.
  */
 export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]> {
   const { server } = request;
@@ -179,13 +179,13 @@ export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]
   }
 }
 
-/** Empty lines and other texts are left out. */
+/** Parses a line as one JSON object. Empty lines and other texts are left out. */
 export function fieldsOf(line: string): Fields[] {
   const fields = parseJsonObject(line);
   return fields ? [fields] : [];
 }
 
-/** Undefined if it is none. */
+/** Returns the log item with these fields; undefined if they are none. */
 function itemOf({ at, cut, dropped, live, text, time }: Fields): LogItem | undefined {
   if (live === true) return { live };
   if (dropped === true) return { dropped };

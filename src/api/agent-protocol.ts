@@ -55,7 +55,7 @@ export interface LogQuery {
   follow: boolean;
 }
 
-/** A text of the other side, without characters that change a terminal. */
+/** Removes the characters that change a terminal from a text of the other side. */
 export function plainText(text: string): string {
   return text.replaceAll(/\p{Cc}+/gu, ' ');
 }
@@ -68,7 +68,7 @@ export function historyPath(service: string): string {
   return `${usagePath}/${service}`;
 }
 
-/** The service; undefined for any other URL. */
+/** Returns the service in a request for its history; undefined for any other URL. */
 export function parseHistoryPath(text: string): string | undefined {
   return /^\/v1\/usage\/([a-z0-9-]{1,63})$/.exec(text)?.[1];
 }
@@ -77,7 +77,7 @@ export function callsPath(service: string): string {
   return `${historyPath(service)}/calls`;
 }
 
-/** The service; undefined for any other URL. */
+/** Returns the service in a request for its calls; undefined for any other URL. */
 export function parseCallsPath(text: string): string | undefined {
   return /^\/v1\/usage\/([a-z0-9-]{1,63})\/calls$/.exec(text)?.[1];
 }
@@ -94,7 +94,7 @@ export function arePeers(peers: unknown): peers is string[] {
   return Array.isArray(peers) && peers.length <= mostPeers && peers.every(isPeer);
 }
 
-/** The peers; undefined for any other URL. */
+/** Returns the peers in a request to try network paths; undefined for any other URL. */
 export function parseNetworkPath(url: string): string[] | undefined {
   const peers = /^\/v1\/network\?peers=(.+)$/.exec(url)?.[1]?.split(',');
   return arePeers(peers) ? peers : undefined;
@@ -128,12 +128,12 @@ export const volumesPath = '/v1/volumes';
 /** How long a client or a controller waits for a deletion: an engine needs long to delete millions of files. */
 export const deletionMs = 3_600_000;
 
-/** For DELETE. `name`: of a volume, or the path of a directory. */
+/** Returns the path for DELETE. `name`: of a volume, or the path of a directory. */
 export function volumePath(name: string): string {
   return `${volumesPath}/${encodeURIComponent(name)}`;
 }
 
-/** `name`: absent if the request is for all volumes. Undefined if it is for something else. */
+/** Parses a request for one volume, or without `name` for all; undefined for any other URL. */
 export function parseVolumesPath(url: string): { name?: string } | undefined {
   const [found, name] = /^\/v1\/volumes(?:\/([a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}|%2F[^/?]{1,3072}))?$/.exec(url) ?? [];
   return unlessThrown(() => (found === undefined ? undefined : { ...(name !== undefined && { name: decodeURIComponent(name) }) }));
@@ -159,14 +159,14 @@ export function archivePath({ bytes, sha256, volume }: VolumeArchive): string {
   return `${volumePath(volume)}/${sha256}?bytes=${bytes}`;
 }
 
-/** Undefined if the request is for something else, or the archive is too large. */
+/** Parses a request to send an archive; undefined for any other URL, or if the archive is too large. */
 export function parseArchivePath(url: string): VolumeArchive | undefined {
   const [, path = '', sha256 = '', bytes] = /^(.*)\/([0-9a-f]{64})\?bytes=(\d{1,10})$/.exec(url) ?? [];
   const volume = parseVolumesPath(path)?.name;
   return volume !== undefined && Number(bytes) <= largestArchive ? { volume, sha256, bytes: Number(bytes) } : undefined;
 }
 
-/** The path and query for the output of one instance. Only the query is escaped. */
+/** Returns the path and query for the output of one instance. Only the query is escaped. */
 export function logsPath(service: string, instanceId: string, { after, follow, grep, sinceMs, tail }: LogQuery): string {
   const query = new URLSearchParams({
     ...(after !== undefined && { after }),
@@ -181,22 +181,22 @@ export function logsPath(service: string, instanceId: string, { after, follow, g
 /** In place of a service: the node's own programs `agent`, `caddy`, and sidecars. No service has this name. */
 export const ownPrograms = '-';
 
-/** The path that lists removed instances. `name`: of an instance or a service; it is not escaped. */
+/** Returns the path that lists removed instances. `name`: of an instance or a service; it is not escaped. */
 export function gonePath(name: string): string {
   return `/v1/logs?name=${name}`;
 }
 
-/** The name in a request for instances that are gone; undefined if it is none. */
+/** Returns the name in a request for instances that are gone; undefined if it is none. */
 export function parseGonePath(text: string): string | undefined {
   return /^\/v1\/logs\?name=([a-z0-9-]{1,63})$/.exec(text)?.[1];
 }
 
-/** The same request at a controller, which passes it on to the agent. */
+/** Returns the path of the same request at a controller, which passes it on to the agent. */
 export function relayPath(nodeId: string, path: string): string {
   return path.replace('/v1/', `/v1/nodes/${nodeId}/`);
 }
 
-/** The node, and the path to request from its agent; undefined if controllers do not relay this path. */
+/** Returns the node, and the path to request from its agent; undefined if controllers do not relay this path. */
 export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
   const [, nodeId, rest] =
     /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|data|images|system|network)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ??
@@ -206,7 +206,7 @@ export function parseRelayPath(url: string): { nodeId: string; path: string } | 
 
 const pathPattern = /^\/v1\/logs\/([a-z0-9-]{1,63})\/([a-z0-9-]{1,100})$/;
 
-/** The request for logs in a URL; undefined if it is none. `problem`: the name of an invalid parameter. */
+/** Parses a request for logs; undefined for any other URL. `problem`: the name of an invalid parameter. */
 export function parseLogsPath(
   text: string,
 ): { service: string; instanceId: string; query: LogQuery; problem: string | undefined } | undefined {
@@ -225,7 +225,7 @@ export function parseLogsPath(
   return { service, instanceId, query, problem: invalidParameterOf(query) };
 }
 
-/** The name of the first invalid parameter of a query; undefined if there is none. */
+/** Returns the name of the first invalid parameter of a query; undefined if there is none. */
 export function invalidParameterOf({ after, sinceMs = 0, tail = 0 }: LogQuery): string | undefined {
   if (after !== undefined && !/^[0-9.-]{1,64}$/.test(after)) return 'after';
   if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) return 'since';

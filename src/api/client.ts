@@ -56,12 +56,12 @@ export function unreachable(api: string, error: unknown): PhotonError {
   return new PhotonError('api_unreachable', `no answer: ${reasonOf(error)}`, { where: api, cause: error, ...adviceOn(error) });
 }
 
-/** Without a JSON object, only the status counts. */
+/** Parses a JSON object; empty for any other text, as then only the status counts. */
 export function fieldsOf(text: string): Record<string, unknown> {
   return parseJsonObject(text) ?? {};
 }
 
-/** The error for an unsuccessful response; `api_unreachable` if a retry may succeed. `next`: the advice if the response has none. */
+/** Returns the error for a failed response; `api_unreachable` if a retry may succeed. `next`: the advice if the response has none. */
 export function controllerError(api: string, answer: ApiAnswer, next?: string): PhotonError {
   const { status, fields } = answer;
   const { message, next: advice = next } = fields;
@@ -75,7 +75,7 @@ export function controllerError(api: string, answer: ApiAnswer, next?: string): 
   });
 }
 
-/** 408 and 429 are temporary; another 4xx would be the same after a retry. */
+/** Returns the error code of a response. 408 and 429 are temporary; another 4xx would be the same after a retry. */
 function codeOf({ status, fields }: ApiAnswer): 'identity_taken' | 'identity_revoked' | 'api_denied' | 'api_unreachable' {
   if (status === 401 && fields['code'] === 'identity_revoked') return 'identity_revoked';
   if (status === 409) return 'identity_taken';
@@ -88,7 +88,7 @@ const untrustedCertificate = /^(UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|CERT_SIGNATU
 /** Node.js error codes for an address that is unreachable or has no listener. */
 const unreachableAddress = /^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|ENOTFOUND)$/;
 
-/** Whether a connection has failed because the trusted roots did not issue the server's certificate. */
+/** Checks whether a connection has failed because the trusted roots did not issue the server's certificate. */
 export function isUntrusted(error: unknown): boolean {
   return untrustedCertificate.test((error as NodeJS.ErrnoException | undefined)?.code ?? '');
 }

@@ -86,7 +86,7 @@ export class ClusterAgents {
     );
   }
 
-  /** For a controller, which asks no other one. */
+  /** Creates the client for a controller, which asks no other one. */
   static inController(options: AgentsOptions, identityFor: IdentityFor): ClusterAgents {
     return new ClusterAgents(options, identityFor);
   }
@@ -231,7 +231,7 @@ export class ClusterAgents {
     this.#relayed.add(nodeId);
   }
 
-  /** The first controller that answers. Throws `api_unreachable`. */
+  /** Returns the first controller that answers. Throws `api_unreachable`. */
   #controller(): Promise<AgentServer> {
     return withController(this.#options, async (api, rootPem) => {
       const { hostname, port } = new URL(api);

@@ -51,7 +51,7 @@ export class ClusterSecrets {
     );
   }
 
-  /** For a controller that answers the requests itself. */
+  /** Creates the port for a controller that answers the requests itself. */
   static inController(answer: (request: Request) => Promise<SecretsAnswer>): ClusterSecrets {
     return new ClusterSecrets(
       (...requests) => askEach(requests, answer),

@@ -57,18 +57,18 @@ const mostArguments = 256;
 const longestArgument = 131_071;
 const mostCells = 10_000;
 
-/** The path of the websocket. Its arguments are not escaped. */
+/** Returns the path of the websocket. Its arguments are not escaped. */
 export function debugPath(service: string, instanceId: string): string {
   return `/v1/debug/${service}/${instanceId}`;
 }
 
-/** The reverse of `debugPath`; undefined for any other URL. */
+/** Reverses `debugPath`; undefined for any other URL. */
 export function parseDebugPath(url: string): { service: string; instanceId: string } | undefined {
   const [, service, instanceId] = /^\/v1\/debug\/([a-z0-9-]{1,63})\/([a-z0-9-]{1,100})$/.exec(url) ?? [];
   return service === undefined || instanceId === undefined ? undefined : { service, instanceId };
 }
 
-/** Undefined if it is none. */
+/** Parses the client's first text; undefined if it is no valid request. */
 export function parseDebugRequest(text: string): DebugRequest | undefined {
   const fields = parseJsonObject(text);
   if (!fields) return undefined;
@@ -110,13 +110,13 @@ function copyOf(value: unknown): CopyRequest | undefined {
   return copyActions.includes(action) && isText(path, pathPattern) ? { action, path } : undefined;
 }
 
-/** A later text of the client; undefined if it is none. */
+/** Parses a later text of the client; undefined if it is invalid. */
 export function parseDebugChange(text: string): TerminalSize | 'end' | undefined {
   const fields = parseJsonObject(text);
   return fields?.['end'] === true ? 'end' : sizeOf(fields);
 }
 
-/** Undefined without a valid exit code or a message. A message is shortened, and cannot control the terminal. */
+/** Parses the agent's last text; undefined without a valid exit code or a message, which is shortened and cannot control the terminal. */
 export function parseDebugEnd(text: string): DebugEnd | undefined {
   const { exit_code: code, message: why } = parseJsonObject(text) ?? {};
   if (Number.isInteger(code) && Number(code) >= 0 && Number(code) <= 255) return { exit_code: Number(code) };

@@ -6,7 +6,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { AgentServer } from './agent-client.ts';
 
-/** Throws `unsupported` if the agent serves no API. */
+/** Returns the address and certificates of a node's agent. Throws `unsupported` if the agent serves no API. */
 export async function findAgent(store: Store, clusterId: string, nodeId: string, nowMs: number): Promise<AgentServer> {
   const read = async (kind: 'node' | 'node-certificate') => {
     const { kv } = await store.get(keyOf(clusterId, kind, nodeId));

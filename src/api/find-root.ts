@@ -25,7 +25,7 @@ export interface FoundRoot {
   localAddress: string | undefined;
 }
 
-/** A root with one of these fingerprints (lower-case hex), from the chain that a controller presents. */
+/** Finds a root with one of these fingerprints (lower-case hex), from the chain that a controller presents. */
 export async function findRoot(api: string, fingerprints: readonly string[], timeoutMs = 10_000): Promise<FoundRoot> {
   const { chain, localAddress } = await handshake(new URL(api), timeoutMs).catch((error: unknown) => {
     throw unreachable(api, error);
@@ -46,7 +46,7 @@ export async function findRoot(api: string, fingerprints: readonly string[], tim
   return { rootPem: writePem(root, 'CERTIFICATE'), clusterId: clusterOf(new X509Certificate(root)), localAddress };
 }
 
-/** The root that a server presents, for a person to confirm. `isPublic`: this machine trusts the server's certificate already. */
+/** Returns the root that a server presents, for a person to confirm. `isPublic`: this machine trusts the server's certificate already. */
 export async function presentedRoot(api: string, timeoutMs: number): Promise<{ rootPem: string; fingerprint: string; isPublic: boolean }> {
   const { chain, isPublic } = await handshake(new URL(api), timeoutMs).catch((error: unknown) => {
     throw unreachable(api, error);
@@ -56,8 +56,8 @@ export async function presentedRoot(api: string, timeoutMs: number): Promise<{ r
 }
 
 /**
- * The roots with these fingerprints that reachable controllers have, in one PEM. Rejects if there is none. Fingerprints are enough: a node
- * that was offline during a CA rotation may trust no current controller.
+ * Fetches the roots with these fingerprints that reachable controllers have, in one PEM. Rejects if there is none. Fingerprints are enough:
+ * a node that was offline during a CA rotation may trust no current controller.
  */
 export async function askForRoots(apis: readonly string[], fingerprints: readonly string[], timeoutMs?: number): Promise<string> {
   const found = new Map<string, string>();

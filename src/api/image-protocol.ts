@@ -14,14 +14,13 @@ export interface LocalImage {
   name: string;
   /** Absent if it is unknown. */
   arch?: string | undefined;
-  /** Throws if the image can't be read. May take long the first time. */
+  /** Opens the image, which may take long the first time. Throws if it can't be read. */
   open(): Promise<ImageContent>;
 }
 
 /** The configuration of an image, and then its layers. */
 export interface ImageContent {
   sizes: readonly number[];
-  /** All parts, one after another. */
   read(): AsyncIterable<Uint8Array>;
 }
 
@@ -32,7 +31,7 @@ export interface PushRequest {
   sizes: readonly number[];
 }
 
-/** The path that asks whether a node has an image. */
+/** Returns the path that asks whether a node has an image. */
 export function imagePath(id: string): string {
   return `/v1/images/${id}`;
 }
@@ -41,7 +40,7 @@ export function pushPath({ id, name, sizes }: PushRequest): string {
   return `${imagePath(id)}?name=${encodeURIComponent(name)}&sizes=${sizes.join(',')}`;
 }
 
-/** Undefined if the request is for something else, or invalid. */
+/** Parses a request about an image; undefined if it is for something else, or invalid. */
 export function parseImagePath(url: string): { id: string } | PushRequest | undefined {
   const [, id = '', search] = /^\/v1\/images\/([^?]+)(?:\?(.+))?$/.exec(url) ?? [];
   if (!isImageId(id)) return undefined;

@@ -42,7 +42,7 @@ function readWaiting({ fields }: ApiAnswer): JoinOutcome {
   return { joined: false, retryAfterMs: 1000 * seconds, keySha256: String(keySha256) };
 }
 
-/** The configuration's own checks validate the texts later. */
+/** Reads the cluster's facts from an answer. The configuration's own checks validate the texts later. */
 function readFacts(api: string, { fields }: ApiAnswer): { nodeId: string; cluster: ClusterFacts } {
   const { node_id: nodeId, cluster_id, environment, endpoints, controllers } = fields;
   const texts = (value: unknown): value is string[] => Array.isArray(value) && value.every((one) => typeof one === 'string');

@@ -64,7 +64,7 @@ export type Answer = { value: unknown } | { error: Pick<ApiError, 'advice' | 'co
 /** In bytes. A slow line must carry several within the time limit of a request. */
 export const largestChunk = 256 * 1024;
 
-/** POST an Answer, at the controller that has asked → 204 */
+/** Returns the path to which a client posts an Answer, at the controller that has asked (→ 204). */
 export function answerPath(id: string): string {
   return `/v1/answers/${id}`;
 }

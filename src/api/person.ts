@@ -23,7 +23,7 @@ export async function openIdentity(options: PersonOptions): Promise<ClientIdenti
   return registerClient({ ...options, log: silentLog });
 }
 
-/** The URLs of the live controllers. */
+/** Returns the URLs of the live controllers. */
 export async function controllerApis({ clusterId, store }: Pick<PersonOptions, 'clusterId' | 'store'>): Promise<string[]> {
   const controllers = (await store.list(prefixOf(clusterId, 'controller'))).kvs.flatMap((one) => parseEntry(clusterId, one) ?? []);
   return controllers.flatMap((one) => (one.ok && one.kind === 'controller' ? one.entry.record.api : []));
@@ -53,7 +53,7 @@ export async function withController<R>(
   throw last;
 }
 
-/** The record of the person's own certificate, if `store credentials` has listed it. */
+/** Returns the record of the person's own certificate, if `store credentials` has listed it. */
 export async function listedCertificate({ certificate, clusterId, store }: PersonOptions): Promise<ClientCertificate | undefined> {
   if (!certificate) return undefined;
   const { kv } = await store.get(keyOf(clusterId, 'client-certificate', fingerprintSha256(certificate.certPem)));

@@ -102,7 +102,7 @@ function readSecrets(api: string, answer: ApiAnswer): Awaited<ReturnType<Signer[
   throw new PhotonError(code, message, { where: api, ...(typeof next === 'string' && { next: next.slice(0, 500) }) });
 }
 
-/** What an order of this node needs to open its repository, and the secrets of its app. */
+/** Asks for what an order of this node needs to open its repository, and for the secrets of its app. */
 export function askBackupKeys(
   options: SignerOptions,
   orderId: string,
@@ -132,7 +132,7 @@ export function reportPush(options: SignerOptions, report: PushReport): Promise<
   return ask(options, paths.pushes, report, checkAccepted);
 }
 
-/** The addresses of other nodes. */
+/** Returns the addresses of other nodes. */
 export function askAddresses(options: SignerOptions, request: AddressesRequest): Promise<NodeAddress[]> {
   return ask(options, paths.addresses, request, (api, answer) => {
     if (answer.status !== 200) throw controllerError(api, answer);
@@ -140,7 +140,7 @@ export function askAddresses(options: SignerOptions, request: AddressesRequest):
   });
 }
 
-/** Never rejects: a public image needs no controller. */
+/** Asks for a registry login. Never rejects: a public image needs no controller. */
 export function askLogin(options: SignerOptions, request: LoginRequest): Promise<ClusterLogin> {
   return ask(options, paths.login, request, (api, answer): ClusterLogin => {
     if (answer.status !== 200) throw controllerError(api, answer);
@@ -166,7 +166,7 @@ function sign(options: SignerOptions, { service, csrPem, inUse }: Parameters<Sig
   });
 }
 
-/** The store's endpoints, as the controllers reach it. */
+/** Asks for the store's endpoints, as the controllers reach it. */
 export function askStoreEndpoints(options: SignerOptions): Promise<string[]> {
   return ask(options, paths.cluster, undefined, (api, answer) => {
     if (answer.status !== 200) throw controllerError(api, answer);
@@ -234,9 +234,7 @@ export interface Expected {
   now: number;
 }
 
-/**
- * The certificate in a response. Throws `api_unreachable` if it does not match the request, so that the caller tries another controller.
- */
+/** Reads the certificate in a response. Throws `api_unreachable` if it does not match the request, so that another controller is tried. */
 export function readCertificateAnswer(api: string, { fields }: ApiAnswer, expected: Expected): SignedCertificate {
   const { cert_pem: certPem, chain_pem: chainPem, bundle_pem: bundlePem } = fields;
   if (typeof certPem !== 'string' || typeof chainPem !== 'string' || typeof bundlePem !== 'string') {

@@ -11,14 +11,14 @@ export interface TunnelRequest {
   port?: number;
 }
 
-/** The path of the websocket. The names are not escaped. */
+/** Returns the path of the websocket. The names are not escaped. */
 export function tunnelPath({ instanceId, port, service }: TunnelRequest): string {
   return `/v1/tunnel/${service}/${instanceId}${port === undefined ? '' : `?port=${port}`}`;
 }
 
 export const highestPort = 65_535;
 
-/** The request for a tunnel in a URL; undefined if it is none. */
+/** Parses a request for a tunnel; undefined for any other URL. */
 export function parseTunnelPath(text: string): TunnelRequest | undefined {
   const [, service, instanceId, digits] =
     /^\/v1\/tunnel\/([a-z0-9-]{1,63})\/([a-z0-9-]{1,100})(?:\?port=([1-9]\d{0,4}))?$/.exec(text) ?? [];

@@ -12,7 +12,7 @@ import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Terminal } from '#platform/terminal.ts';
 import { runCommand } from './program.ts';
 
-/** The answer is empty if the input ends first. */
+/** Asks a question on the terminal. The answer is empty if the input ends first. */
 async function ask(question: string, isSecret: boolean, signal: AbortSignal): Promise<string> {
   if (isSecret) setTerminal('-echo');
   process.stderr.write(question);

@@ -112,14 +112,14 @@ async function storeOpener(flags: GlobalFlags, terminal: Terminal, timeoutMs: nu
   };
 }
 
-/** A command for the whole store may have no cluster id. */
+/** Returns the options for the connection to the store. A command for the whole store may have no cluster id. */
 function connectionOf(settings: Settings, env: Environment): StoreOptions {
   const { cluster_id: clusterId, endpoints } = settings;
   const store = clusterId ?? new URL(endpoints[0] ?? '').host;
   return storeOptions(endpoints, settings, new TlsPin(stateDirectory(env), store));
 }
 
-/** The name under which the store knows the operator; undefined if the store asks for none. */
+/** Returns the name under which the store knows the operator; undefined if the store asks for none. */
 function storeUserOf({ cert_file: certFile, username }: Settings): string | undefined {
   if (certFile === undefined) return username;
   return /^CN=(.+)$/m.exec(new X509Certificate(readFileSync(certFile)).subject)?.[1];
@@ -132,7 +132,7 @@ async function openStore(flags: GlobalFlags, { env, terminal }: Host): Promise<S
   return (await storeOpener(flags, terminal, settings.timeoutMs))(connectionOf({ ...settings, endpoints }, env));
 }
 
-/** How agents and controllers know the person. */
+/** Returns how agents and controllers know the user. */
 function personOf({ clock, connection, store }: StoreContext, clusterId: string, user: string): PersonOptions {
   const [certPem, keyPem] = [connection.certFile, connection.keyFile].map((file) => file && readFileSync(file, 'utf8'));
   return { store, clock, random: systemRandom, clusterId, user, certificate: certPem && keyPem ? { certPem, keyPem } : undefined };
@@ -179,13 +179,13 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
   return { ...context, store: { ...context.store, close }, learnEndpoints: learn };
 }
 
-/** Undefined if the operator uses the store directly. */
+/** Opens the chosen API; undefined if the operator uses the store directly. */
 async function openChosenApi(flags: GlobalFlags, host: Host) {
   const chosen = host.isDirect ? undefined : await chooseApi(flags, host.env);
   return chosen && (await import('./api/open.ts')).openApi(chosen, flags, host);
 }
 
-/** After a login, a command that needs the store must not act on the other cluster of a configuration file. */
+/** Throws if, after a login, a command that needs the store would act on the other cluster of a configuration file. */
 async function checkDirect(flags: GlobalFlags, { env, isDirect }: Host): Promise<void> {
   if (!isDirect) await refuseOtherCluster(flags, env);
 }
@@ -252,7 +252,6 @@ function installHostOf(host: Host, open: Open, ran: (code: number) => void): Ins
   };
 }
 
-/** The program with its global options. */
 function rootCommand(host: Host) {
   return new Command('photoncloud-ctl')
     .configureOutput({ writeOut: host.terminal.out, writeErr: host.terminal.err })
@@ -345,7 +344,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   return program;
 }
 
-/** The commands and their help, for man pages. None of them can run. */
+/** Returns the commands and their help, for man pages. None of them can run. */
 export function describeProgram(): Command {
   return build({ env: {}, terminal: { out: () => undefined, err: () => undefined } } as unknown as Host, openContext, () => undefined);
 }

@@ -4,7 +4,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { specKeyOf, withRunSpec } from '#model/apps/run-specs.ts';
 import type { Store } from '#platform/ports.ts';
 
-/** The record under a key; an assignment has its `run`. Undefined if there is none. */
+/** Reads the record under a key, an assignment with its `run`; undefined if there is none. */
 export async function readJoined({ clusterId, store }: { store: Store; clusterId: string }, key: string): Promise<ParsedEntry | undefined> {
   const { kv, revision } = await store.get(key);
   const parsed = kv && parseEntry(clusterId, kv);

@@ -44,7 +44,7 @@ interface Pending {
   bytes: number;
 }
 
-/** One outcome per group, in the groups' order. Never rejects. */
+/** Writes the groups, and returns one outcome for each, in their order. Never rejects. */
 export async function commit(store: Store, groups: readonly WriteGroup[], options: { fence?: readonly Guard[] } = {}): Promise<Outcome[]> {
   const fence = options.fence ?? [];
   const outcomes: Outcome[] = Array.from({ length: groups.length });
@@ -74,7 +74,7 @@ function bytesOf(group: WriteGroup): number {
   return bytes;
 }
 
-/** Why a group can never be written. */
+/** Returns why a group can never be written. */
 export function refuse(group: WriteGroup, fence: readonly Guard[]): PhotonError | undefined {
   const where = group.writes[0]?.key ?? '';
   const most = limits.guards - fence.length - (group.guards?.length ?? 0);
@@ -168,7 +168,7 @@ class Batch {
     return this.#store.transact([...this.#fence, ...guards.values(), ...writes.map(guardOf)], writes.map(operationOf));
   }
 
-  /** A read waits for the store up to the deadline of a call. */
+  /** Waits for the store by a read, up to the deadline of a call, and returns its error, if any. */
   async #awaitStore(): Promise<PhotonError | undefined> {
     const key = this.#fence[0]?.key ?? this.#groups[0]?.group.writes[0]?.key ?? '';
     return this.#store.get(key).then(() => undefined, asPhotonError);
@@ -203,12 +203,12 @@ class Batch {
   }
 }
 
-/** The guard that holds while the key has the expected revision. */
+/** Returns the guard that holds while the key has the expected revision. */
 export function guardOf(write: Write): Guard {
   return { key: write.key, modRevision: write.expect };
 }
 
-/** The put, or the deletion if there is no value, without its guard. */
+/** Returns the put, or the deletion if there is no value, without its guard. */
 export function operationOf({ key, value, lease }: Write): Operation {
   return value === undefined ? { type: 'delete', key } : { type: 'put', key, value, ...(lease !== undefined && { lease }) };
 }
@@ -220,7 +220,7 @@ export function holds(guard: Guard, kv: KeyValue | undefined): boolean {
   return kv?.value === guard.value;
 }
 
-/** Whether all keys have the values that the group writes, from one transaction. */
+/** Checks whether all keys have the values that the group writes, from one transaction. */
 function isWritten(group: WriteGroup, current: ReadonlyMap<string, KeyValue | undefined>): boolean {
   const revisions = new Set<number>();
   for (const write of group.writes) {

@@ -31,7 +31,7 @@ export interface ElectionOptions extends BasePorts {
 
 /** This process's view of an election in which it is a candidate. */
 export interface Election {
-  /** Undefined unless this process certainly leads. */
+  /** Returns the leadership; undefined unless this process certainly leads. */
   leadership(): Leadership | undefined;
   /** Last known value of the leader key. */
   leader(): string | undefined;
@@ -139,7 +139,7 @@ class Candidate implements Election {
     this.#call(() => this.#options.onElected(leadership));
   }
 
-  /** A leader that cannot reach the store must notice by itself that its lease has expired. */
+  /** Deposes this leader when its lease expires: if it cannot reach the store, it must notice that by itself. */
   #watchLease(leadership: Leadership): void {
     if (this.#leadership !== leadership) return;
     const leftMs = this.#lease.aliveUntil() - this.#options.clock.monotonic();

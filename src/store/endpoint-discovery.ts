@@ -20,7 +20,7 @@ export interface EndpointDiscoveryOptions extends BasePorts {
   tls: TlsPin;
 }
 
-/** The endpoints that `save` stored, or the configured ones if the configuration has changed since. */
+/** Returns the endpoints that `save` stored, or the configured ones if the configuration has changed since. */
 export function savedEndpoints(saved: unknown, configured: readonly string[]): readonly string[] {
   const { configured: savedFor, endpoints } = (saved ?? {}) as { configured?: unknown; endpoints?: unknown };
   const isOurs = JSON.stringify(savedFor) === JSON.stringify(configured);

@@ -74,7 +74,7 @@ interface Known {
   windowMs: number;
 }
 
-/** The caller must call `close`, which writes the rest of the queue. */
+/** Creates a recorder. The caller must call `close`, which writes the rest of the queue. */
 export function createEventRecorder(options: EventOptions): EventRecorder {
   return new Recorder(options);
 }
@@ -190,7 +190,7 @@ class Recorder implements EventRecorder {
     return taken;
   }
 
-  /** Newer events of the same key replace the message and add to the count. */
+  /** Queues events again. Newer ones of the same key replace the message and add to the count. */
   #requeue(left: ReadonlyMap<string, Pending>): void {
     const newer = this.#pending;
     this.#pending = new Map(left);
@@ -226,7 +226,7 @@ class Recorder implements EventRecorder {
     return undefined;
   }
 
-  /** Whether a key needs no further attempt. */
+  /** Handles the outcome of a write, and returns whether its key needs no further attempt. */
   #isSettled(key: string, { count }: Pending, event: Event, outcome: Outcome): boolean {
     switch (outcome.status) {
       case 'done':
@@ -284,7 +284,7 @@ class Recorder implements EventRecorder {
     };
   }
 
-  /** The current lease if it lives long enough for an event, else a new one. */
+  /** Returns the current lease if it lives long enough for an event, else a new one. */
   async #leaseNow(): Promise<string> {
     const { clock, log, kept, store } = this.#options;
     const ttlS = this.#options.ttlS();

@@ -278,7 +278,7 @@ function includesEvent(events: readonly WatchEvent[], known: WatchEvent): boolea
   );
 }
 
-/** Within one history, the revision of a key that is never deleted only grows. */
+/** Checks whether `after` is a later version. Within one history, the revision of a key that is never deleted only grows. */
 function isLater(before: KeyValue, after: KeyValue | undefined): boolean {
   return after !== undefined && after.modRevision > before.modRevision;
 }

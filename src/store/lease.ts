@@ -22,7 +22,7 @@ export interface LeaseOptions extends BasePorts {
 export interface LeaseHolder {
   /** The lease, or undefined while there is none. */
   current(): string | undefined;
-  /** Monotonic time until which the lease lives without another renewal; -Infinity without a lease. */
+  /** Returns the monotonic time until which the lease lives without another renewal; -Infinity without a lease. */
   aliveUntil(): number;
   /** Renews the lease now. Call it if the store has refused the lease: the next renewal may be minutes away. */
   check(): void;
@@ -105,7 +105,7 @@ class Holder implements LeaseHolder {
     this.#call(() => this.#options.onLost?.(lease));
   }
 
-  /** The saved lease, if it still lives. */
+  /** Returns the saved lease, if it still lives. */
   async #resume(): Promise<string | undefined> {
     const { kept } = this.#options;
     if (!kept) return undefined;

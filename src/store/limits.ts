@@ -8,12 +8,12 @@ export const limits = { guards: 128, operations: 128, transactionBytes: 1_572_86
 /** Upper estimate of the encoding's overhead per key and value. */
 const overheadBytes = 32;
 
-/** Upper estimate of a guard's size: its key appears in the condition and in the read that follows a conflict. */
+/** Returns an upper estimate of a guard's size: its key appears in the condition and in the read that follows a conflict. */
 export function guardBytes(guard: Guard): number {
   return 2 * (Buffer.byteLength(guard.key) + overheadBytes) + ('value' in guard ? Buffer.byteLength(guard.value) : 0);
 }
 
-/** An estimate of the operation's share of a request's size limit, with the overhead of its encoding. */
+/** Returns an estimate of the operation's share of a request's size limit, with the overhead of its encoding. */
 export function operationBytes(operation: Operation): number {
   return Buffer.byteLength(operation.key) + overheadBytes + (operation.type === 'put' ? Buffer.byteLength(operation.value) : 0);
 }
@@ -51,7 +51,7 @@ function tooLarge(found: string, expected: string): PhotonError {
   return new PhotonError('too_large', `${found}: more than the store accepts`, { expected });
 }
 
-/** The range of a prefix of the Store port: everything, all keys below a slash, or one whole key (no end). */
+/** Returns the range of a prefix of the Store port: everything, all keys below a slash, or one whole key (no end). */
 export function rangeOf(prefix: string): { start: string; end: string | undefined } {
   if (prefix === '') return { start: '\0', end: '\0' };
   // '0' follows '/' in byte order.

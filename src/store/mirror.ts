@@ -21,12 +21,12 @@ export interface Mirror {
   /** Highest revision of any prefix; decreases only if the store was emptied or restored. */
   readonly revision: number;
   state(): MirrorState;
-  /** The oldest of the watches' last responses, as monotonic time; -Infinity before the first list. */
+  /** Returns the oldest of the watches' last responses, as monotonic time; -Infinity before the first list. */
   lastContactAt(): number;
   get(key: string): KeyValue | undefined;
-  /** In the order of the keys. Do not keep the iterator over an await. */
+  /** Iterates over a prefix in the order of the keys. Do not keep the iterator over an await. */
   entries(prefix: string): Iterable<KeyValue>;
-  /** Called after each change of the map, including the first list (`relisted`), and with no changes at a new state. */
+  /** Calls `handler` after each change of the map, including the first list (`relisted`), and with no changes at a new state. */
   onChange(handler: (change: ChangeSet) => void): { cancel(): void };
   close(): void;
 }
@@ -39,7 +39,7 @@ export interface MirrorPorts extends BasePorts {
   proof?: string;
 }
 
-/** Each prefix ends with a slash, is one whole key, or is empty (everything); none may include another. */
+/** Opens a mirror. Each prefix ends with a slash, is one whole key, or is empty (everything); none may include another. */
 export function openMirror(store: Store, prefixes: readonly string[], ports: MirrorPorts): Mirror {
   for (const prefix of prefixes) {
     const wider = prefixes.find((other) => other !== prefix && covers(other, prefix));

@@ -6,7 +6,7 @@ import { rangeOf } from './limits.ts';
 
 const pageKeys = 1000;
 
-/** Bytes that are no UTF-8 arrive as U+FFFD, and two very long keys do not fit into one request. */
+/** Checks whether a request can name a key. Bytes that are no UTF-8 arrive as U+FFFD, and two very long keys do not fit into one. */
 const canBeNamed = (key: string): boolean => !key.includes('\uFFFD') && key.length < 2000;
 
 /** Deletes the liveness and all reports of a node. Returns false, and stops, if a guard does not hold. Throws the `store_*` errors. */

@@ -78,7 +78,7 @@ export async function followIdentity(read: () => Promise<StoreIdentity>): Promis
   };
 }
 
-/** For programs that wait for an unreachable store: logs early which store does not answer, and why. */
+/** Returns options that log early which store does not answer, and why, for programs that wait for an unreachable one. */
 export function logContact(log: Log, endpoints: () => readonly string[]): Required<Pick<StoreOptions, 'contact'>> {
   const silentMs = 2000;
   const onSilence = (failure: PhotonError | undefined): void => {

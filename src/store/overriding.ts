@@ -1,7 +1,7 @@
 // Replaces some methods of a store.
 import type { Store } from '#platform/ports.ts';
 
-/** The same store with these methods. */
+/** Returns the store with these methods replaced. */
 export function overriding(store: Store, methods: Partial<Store>): Store {
   return {
     transact: (guards, operations) => store.transact(guards, operations),
@@ -18,7 +18,7 @@ export function overriding(store: Store, methods: Partial<Store>): Store {
   };
 }
 
-/** The same store with another `transact`. */
+/** Returns the same store with another `transact`. */
 export function withTransact(store: Store, transact: Store['transact']): Store {
   return overriding(store, { transact });
 }

@@ -11,7 +11,7 @@ interface Watcher {
   fromRevision: number;
 }
 
-/** The same store. It watches the prefix only while one of its own watches does. */
+/** Returns a store whose watches of the prefix share one, which is open only while any of them is. */
 export function withSharedWatch(store: Store, prefix: string): Store {
   let shared: SharedWatch | undefined;
   return overriding(store, {

@@ -26,12 +26,12 @@ export class TlsPin {
     this.#isConfigured = configured.some((endpoint) => endpoint.startsWith('https:'));
   }
 
-  /** The endpoints to use instead of these. */
+  /** Returns the endpoints to use instead of these. */
   secured(endpoints: readonly string[]): readonly string[] {
     return this.#isConfigured || this.#isSet() ? endpoints.map((endpoint) => endpoint.replace(/^http:/, 'https:')) : endpoints;
   }
 
-  /** Call after an answer over TLS. */
+  /** Remembers that the store uses TLS. Call after an answer over TLS. */
   set(): void {
     if (this.#isSet()) return;
     try {
@@ -43,7 +43,7 @@ export class TlsPin {
     }
   }
 
-  /** For a store that no longer uses TLS; undefined if plaintext is allowed. */
+  /** Returns the advice for a store that no longer uses TLS; undefined if plaintext is allowed. */
   advice(): string | undefined {
     if (!this.#isSet()) return undefined;
     const act = this.#isUnsaved ? 'restart this program' : `delete ${this.#file} and restart this program`;

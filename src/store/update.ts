@@ -25,7 +25,7 @@ export interface UpdateOptions {
 
 const attempts = 16;
 
-/** Throws `conflict` if other clients kept changing the key, `fenced` if the fence does not hold, and errors of the store or `change`. */
+/** Updates a key. Throws `conflict` if others kept changing it, `fenced` if the fence is broken, and errors of the store or `change`. */
 export async function updateRecord(
   store: Store,
   key: string,

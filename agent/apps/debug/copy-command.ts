@@ -38,7 +38,7 @@ fi
 printf '%s\\n' "$name"
 exec tar -xof - -C "$parent"`;
 
-/** `root`: where the command finds the app's root directory; empty if that is its own. */
+/** Returns the command that does the copy. `root`: where it finds the app's root directory; empty if that is its own. */
 export function copyCommand({ action, path }: CopyRequest, root: string): string[] {
   return ['/bin/sh', '-c', script, 'cp', root, action, path];
 }

@@ -14,7 +14,7 @@ export interface DebugParts {
   policy: LocalPolicy;
 }
 
-/** Also removes what an earlier agent has left. */
+/** Opens the debug sessions of all drivers, and removes what an earlier agent has left. */
 export function openDebug({ asking, drivers, log, policy }: DebugParts, mayUse: MayUseImage): DebugSessions {
   const finders = drivers.map((driver) => driver.openDebug(policy, mayUse));
   return new DebugSessions({

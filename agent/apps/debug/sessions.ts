@@ -82,7 +82,7 @@ export class DebugSessions {
   }
 }
 
-/** The command line that the person could have typed. */
+/** Returns the command line that the person could have typed. */
 function typed(instanceId: string, { attach, command, copy, exec, image }: DebugRequest): string {
   if (attach) return commandLine(['run', instanceId]);
   if (copy)
@@ -93,7 +93,7 @@ function typed(instanceId: string, { attach, command, copy, exec, image }: Debug
   return commandLine(['debug', instanceId, ...(image === undefined ? [] : ['--image', image]), ...(command ? ['--', ...command] : [])]);
 }
 
-/** Without the values of variables, which may be passwords. */
+/** Returns the options as flags, without the values of environment variables, which may be passwords. */
 function typedOptions({ detach, env = [], user, workdir }: ExecOptions): string[] {
   const valued = [['-u', user], ['-w', workdir], ...env.map((line) => ['-e', line.split('=')[0]])];
   return [...(detach ? ['-d'] : []), ...valued.flatMap(([flag = '', value]) => (value === undefined ? [] : [flag, value]))];

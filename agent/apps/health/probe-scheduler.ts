@@ -34,7 +34,7 @@ export interface ProbesOptions extends BasePorts {
   onChange: (name: string) => void;
 }
 
-/** What to probe of an instance; undefined if it has no probe, is leaving, or is known not to run. */
+/** Returns what to probe of an instance; undefined if it has no probe, is leaving, or is known not to run. */
 function desiredOf(work: LocalInstance): Omit<Probed, 'state' | 'ended'> | undefined {
   const { assignment } = work;
   const health = healthOf({ health: assignment.health, protocol: assignment.protocol ?? 'tcp' });

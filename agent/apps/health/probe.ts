@@ -43,7 +43,7 @@ export function createProber(): Prober {
   };
 }
 
-/** A container on the machine's network also starts if its port is in use. Only root sees the sockets of a container. */
+/** Fails a probe if another process has the port: a container on the host network also starts then. Only root sees its sockets. */
 function fromApp({ container, pid, port }: ProbeTarget): Answer {
   if (container !== 'host' || pid === undefined || process.getuid?.() !== 0) return pass;
   return listenersOf(pid).some((one) => one.port === port) ? pass : fail(`port ${port} is in use by another process`);
@@ -92,7 +92,7 @@ function timed<Target extends { timeoutMs: number }, Success = Answer>(
   });
 }
 
-/** The kernel repeats its attempts, and the next program at this address would get the request. An open connection may still have an answer. */
+/** Connects to an app, and stops trying when it ends: the next program at this address would get the request. An open connection stays. */
 function connectUntil({ addr, port }: Pick<HookTarget, 'addr' | 'port'>, ended: AbortSignal | undefined, onread?: OnReadOpts): Socket {
   const socket = connect({ host: addr, port, ...(onread && { onread }) });
   const giveUp = (): void => void (socket.connecting && socket.destroy(new Error('the app has ended')));
@@ -105,7 +105,7 @@ type Status = { ok: true; status: number };
 /** Shared by all requests. Also the limit of a head, as in node:http. */
 const readBuffer = Buffer.alloc(16_384);
 
-/** Only the status matters: redirects are not followed, and the body is not read. node:http would take most of an idle agent's time. */
+/** Requests an HTTP status, without following redirects or reading the body. node:http would take most of an idle agent's time. */
 function requestStatus(
   target: HookTarget,
   method: 'GET' | 'POST',
@@ -162,7 +162,7 @@ function accepts({ addr, port }: ProbeTarget, done: (answer: Answer) => void): (
   return () => socket.destroy();
 }
 
-/** For a container that is reachable only through the engine's proxy. */
+/** Checks that a connection stays open, for a container that is reachable only through the engine's proxy. */
 function staysOpen({ addr, port, timeoutMs }: ProbeTarget, done: (answer: Answer) => void): () => void {
   const socket = connect({ host: addr, port });
   let giveUp: (() => void) | undefined;
@@ -223,7 +223,7 @@ function grpcFailure(status = 'missing', message: string): string {
   return `the gRPC health check failed with status ${status}${said}${grpcRemedies[status] ?? ''}`;
 }
 
-/** One uncompressed gRPC message. HealthCheckRequest has one field: 1, the name of a service. */
+/** Encodes one uncompressed gRPC message. HealthCheckRequest has one field: 1, the name of a service. */
 function healthRequest(service: string): Buffer {
   const name = Buffer.from(service);
   const length = name.length < 0x80 ? [name.length] : [(name.length & 0x7f) | 0x80, name.length >>> 7];
@@ -233,7 +233,7 @@ function healthRequest(service: string): Buffer {
   return Buffer.concat([head, message]);
 }
 
-/** HealthCheckResponse has one field: 1, a varint of ServingStatus with the default 0. */
+/** Decodes the gRPC answer. HealthCheckResponse has one field: 1, a varint of ServingStatus with the default 0. */
 function answerOf(body: Buffer): Answer {
   if (body.length < 5 || body[0] !== 0 || body.readUInt32BE(1) !== body.length - 5) return fail('the answer is not one gRPC message');
   const message = body.subarray(5);

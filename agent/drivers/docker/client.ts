@@ -68,7 +68,7 @@ export function forgetApiVersion({ socketPath }: EngineSocket): void {
   versions.delete(socketPath);
 }
 
-/** A ping would not show the oldest version that the engine accepts. */
+/** Chooses the API version from `/version`: a ping would not show the oldest version that the engine accepts. */
 async function negotiate(options: ClientOptions, abortSignal?: AbortSignal): Promise<string> {
   const modem = plainClient(options).modem as object as Modem;
   const answer = await promisify(modem.dial.bind(modem))({ method: 'GET', path: '/version', statusCodes: { 200: true }, abortSignal });

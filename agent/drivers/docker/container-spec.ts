@@ -36,7 +36,7 @@ const nanoCpusPerMillicore = 1_000_000;
 const leastMillicores = 10;
 const tmpfsBytes = 67_108_864;
 
-/** The name has cluster, node and service, so that two agents on one engine never share a network. Ids have no `_`, so names are unique. */
+/** Returns a network name with cluster, node and service, so that two agents never share one. Ids have no `_`, so names are unique. */
 export function networkName(cluster: string, node: string, service: string): string {
   return shortened(`pc_${cluster}_${node}_${service}`, 120);
 }
@@ -50,17 +50,17 @@ function mount(source: string, target: string, readOnly: boolean): MountSettings
   return { Type: 'bind', Source: source, Target: target, ReadOnly: readOnly };
 }
 
-/** They mark a volume of the cluster. */
+/** Returns the labels that mark a volume of the cluster. */
 export function volumeLabelsOf({ cluster, node }: Pick<UnitLabels, 'cluster' | 'node'>): Record<string, string> {
   return { [labelNames.cluster]: cluster, [labelNames.node]: node };
 }
 
-/** The options of a volume whose files are in this directory. */
+/** Returns the options of a volume whose files are in this directory. */
 export function boundTo(directory: string): Record<string, string> {
   return { type: 'none', o: 'bind', device: directory };
 }
 
-/** An existing volume keeps its own labels. `copies`: Docker copies the image's files into it; only for a fill. */
+/** Returns the mount of a volume; an existing one keeps its labels. `copies`: Docker copies the image's files into it; only for a fill. */
 function volumeMount(
   { directory, readOnly, source, target }: UnitSpec['volumes'][number] & { directory?: string },
   unit: UnitLabels,
@@ -77,7 +77,7 @@ function volumeMount(
   return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: !copies, Labels: labels, DriverConfig: driver } };
 }
 
-/** The volumes that the image declares or the spec adds to them, and at whose paths the container has no mount. */
+/** Returns the volumes that the image declares or the spec adds to them, and at whose paths the container has no mount. */
 export function imageVolumesOf(spec: UnitSpec, { Volumes: declared }: { Volumes?: object | null }): UnitSpec['volumes'] {
   const { container: { files = [], tmpfs = [] } = {}, imageVolumes: names, secrets, volumePaths = [], volumes } = spec;
   if (!names) return [];
@@ -92,12 +92,12 @@ export function imageVolumesOf(spec: UnitSpec, { Volumes: declared }: { Volumes?
   }));
 }
 
-/** The engine rejects more CPUs than it has. */
+/** Converts millicores to Docker's unit, up to the number of CPUs: the engine rejects more. */
 function nanoCpus(millicores: number, cpus: number): number {
   return Math.max(leastMillicores, Math.min(millicores, cpus * 1_000)) * nanoCpusPerMillicore;
 }
 
-/** Docker treats empty values as absent ones. */
+/** Converts the options of a container to Docker's. Docker treats empty values as absent ones. */
 function optionsOf({ devices = [], extra_hosts = {}, gpus = [], group_add = [], init, ...limits }: ContainerOptions): HostConfig {
   const { network, pid, privileged, shm_bytes = 0, ulimits = [] } = limits;
   return {
@@ -131,7 +131,7 @@ function endpointOptionsOf(sysctls: readonly [string, string][]): Record<string,
   return { 'com.docker.network.endpoint.sysctls': settings.join() };
 }
 
-/** By default, the same limit as for the process driver. Other log drivers reject these options or have their own limits. */
+/** Limits the size of `json-file` logs, by default as the process driver does. Other log drivers reject this or have their own limits. */
 function boundedLogs({ log_file_bytes: size, log_files: files = 2 }: ContainerOptions): HostConfig {
   return { LogConfig: { Type: 'json-file', Config: { 'max-size': String(size ?? '16m'), 'max-file': String(files) } } };
 }
@@ -139,7 +139,7 @@ function boundedLogs({ log_file_bytes: size, log_files: files = 2 }: ContainerOp
 /** What a person types and reads must not be kept. */
 const withoutLogs: HostConfig = { LogConfig: { Type: 'none', Config: {} } };
 
-/** Whether the container has `run.attached`. No image can set this option. */
+/** Checks whether the container has `run.attached`. No image can set this option. */
 export function isAttached({ Config: config }: { Config: { StdinOnce: boolean } }): boolean {
   return config.StdinOnce;
 }
@@ -148,7 +148,7 @@ export function isAttached({ Config: config }: { Config: { StdinOnce: boolean } 
 const withoutProfile = { seccomp: 'seccomp=unconfined', apparmor: 'apparmor=unconfined', selinux: 'label=disable' } as const;
 const profiles = Object.keys(withoutProfile) as (keyof typeof withoutProfile)[];
 
-/** A granted capability needs Docker's own profile, which allows the calls for it. */
+/** Checks whether a container gets our seccomp profile. A granted capability needs Docker's own, which allows the calls for it. */
 function hasConfinedCalls({ container, sandbox: { capAdd, unconfined } }: UnitSpec): boolean {
   return !container?.privileged && !unconfined?.includes('seccomp') && capAdd.every((name) => dockerCapabilities.includes(name));
 }
@@ -174,7 +174,7 @@ function tmpfsOf({ container = {}, sandbox, volumes }: UnitSpec): Record<string,
   return { ...standard, ...(Object.fromEntries(own) as Record<string, string>) };
 }
 
-/** The ports of the machine for each port of the container. Docker takes an empty text for all addresses, or for any port. */
+/** Returns the ports of the machine for each port of the container. Docker takes an empty text for all addresses, or for any port. */
 function bindingsOf({ publications = [], publish, publishExtra = [] }: UnitSpec): [string, { HostIp: string; HostPort: string }[]][] {
   const called = [publish ?? [], publishExtra].flat();
   const all = [...called.map((one): Publication => ({ address: one.addr, host_port: one.port, port: one.containerPort })), ...publications];
@@ -193,8 +193,8 @@ const mostStartIntervalMs = 5000;
 const dockerRetries = 3;
 
 /**
- * The health check of a container; undefined if neither the service nor the image has one. `hasStartInterval`: the engine can check more often
- * until the first pass. Others make the first check after a whole interval, for which Docker's default is half a minute.
+ * Returns the health check of a container; undefined if neither the service nor the image has one. `hasStartInterval`: the engine can check
+ * more often until the first pass. Others make the first check after a whole interval, for which Docker's default is half a minute.
  */
 export function healthcheckOf(check: UnitCheck, ofImage: HealthConfig | undefined, hasStartInterval: boolean): HealthConfig | undefined {
   const { command, intervalMs, retries } = check;
@@ -245,7 +245,7 @@ function orderLabelsOf({ labels, order }: UnitSpec): Record<string, string> {
   return order === undefined ? {} : { [labelNames.node]: '', [labelNames.service]: '', [orderLabel]: `${labels.node}/${order}` };
 }
 
-/** Also an app can have the label of an order, from its image. */
+/** Returns the order that a container runs for; undefined for an app, which may have that label from its image. */
 export function orderOf(labels: Record<string, string>): string | undefined {
   return labels[labelNames.node] === '' ? labels[orderLabel] : undefined;
 }
@@ -343,12 +343,12 @@ export function withoutLimits(body: ContainerCreateOptions, missing: readonly st
   return { ...body, Labels: { ...labels, [withoutLimitsLabel]: removed.join() }, HostConfig: Object.fromEntries(kept) };
 }
 
-/** Whether a container with these labels lacks a limit that the machine can now enforce. */
+/** Checks whether a container with these labels lacks a limit that the machine can now enforce. */
 export function lacksLimits(labels: Record<string, string>, missing: readonly string[]): boolean {
   return labels[withoutLimitsLabel]?.split(',').some((name) => name !== '' && !missing.includes(name)) === true;
 }
 
-/** A container that never starts: Docker unpacks an archive into a volume only through a container. */
+/** Describes a container that never starts: Docker unpacks an archive into a volume only through a container. */
 export function fillContainerBody(
   { image = '', labels }: UnitSpec,
   volume: { source: string; target: string; directory?: string },
@@ -385,13 +385,13 @@ const debugLimits = { PidsLimit: 256, Memory: 268_435_456, MemorySwap: 268_435_4
 /** The app's files are at /proc/1/root: SYS_PTRACE opens that, and DAC_OVERRIDE the files of other users there. */
 const debugCapabilities = ['DAC_OVERRIDE', 'SYS_PTRACE'];
 
-/** Among the machine's processes, SYS_PTRACE would open every program of root, and with it the machine. There a shell is like its app. */
+/** Returns the user and capabilities of a shell. Among the machine's processes it has only its app's: SYS_PTRACE would give it root. */
 function debugRightsOf({ Config: config, HostConfig: host }: DebugSpec['app']): { user: string; capabilities: string[] } {
   if (host.PidMode !== 'host') return { user: '0:0', capabilities: debugCapabilities };
   return { user: config.User || '0:0', capabilities: (host.CapAdd ?? []) as string[] };
 }
 
-/** A shell as the node's policy sees it: it has the access to the machine that it shares with its app, or gets by taking the app over. */
+/** Describes a shell for the node's policy: it has the host access that it shares with its app, or gets by taking the app over. */
 export function debugRunOf(image: string, { HostConfig: host }: DebugSpec['app']): Run {
   const unconfined = profiles.filter((profile) => ((host.SecurityOpt ?? []) as string[]).includes(withoutProfile[profile]));
   return {

@@ -49,7 +49,7 @@ export async function snapshotDirectory(info: ContainerdInfo): Promise<string | 
   return answer?.plugins[0]?.exports.find(({ key }) => key === 'root')?.value;
 }
 
-/** Undefined if this process sees no socket of containerd, or containerd does not have the object. */
+/** Sends a request to containerd; undefined if this process sees no socket of it, or it does not have the object. */
 function ask<Answer>({ Containerd: own }: ContainerdInfo, method: keyof typeof services, request: object): Promise<Answer | undefined> {
   const socket = (own?.Address ? [own.Address] : usualSockets).find((path) => existsSync(path));
   if (socket === undefined) return Promise.resolve(undefined);

@@ -17,7 +17,7 @@ export class DataRoot {
     this.#docker = docker;
   }
 
-  /** Throws `mount_missing` and engine_*. */
+  /** Checks that Docker started with its data directory mounted. Throws `mount_missing` and engine_*. */
   async check(): Promise<void> {
     if (this.#isChecked) return;
     const pid = await readFile('/run/docker.pid', 'utf8').catch(() => undefined);
@@ -30,7 +30,7 @@ export class DataRoot {
     });
   }
 
-  /** Call if Docker may have restarted. */
+  /** Forgets the last check. Call if Docker may have restarted. */
   forget(): void {
     this.#isChecked = false;
   }

@@ -138,7 +138,7 @@ export class DebugContainers {
     }
   }
 
-  /** The container is that of a task: the loop stops and removes it. */
+  /** Starts a container that waits for a user, and attaches to it. It is that of a task: the loop stops and removes it. */
   async #startHeld({ id, labels }: Unit, terminal: TerminalSize | undefined): Promise<DebugRun> {
     return this.#attach(id, terminal, this.#options.engine.held.take(id)).catch((thrown: unknown) => {
       throw thrown instanceof PhotonError ? thrown : engineError(thrown, `connect to the container of ${labels.instance}`);

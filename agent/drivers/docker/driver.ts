@@ -12,7 +12,7 @@ import { DockerLogs } from './logs.ts';
 import { DockerStats } from './stats.ts';
 import { usageOfContainer } from './usage.ts';
 
-/** Undefined if `docker.enabled` is false. Throws `invalid_config` if the pool of networks is invalid. */
+/** Opens the driver; undefined if `docker.enabled` is false. Throws `invalid_config` if the pool of networks is invalid. */
 export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'clock' | 'config' | 'log'>): Driver | undefined {
   const { cluster, docker, mesh, node } = config;
   if (!docker.enabled) return undefined;

@@ -114,7 +114,7 @@ interface EngineMachine extends EngineInfo, StorageInfo {
   FirewallBackend?: { Driver?: string };
 }
 
-/** Podman states a version of Docker's API, but lacks some of its fields. */
+/** Checks whether the engine has this version of Docker's API. Podman states one, but lacks some of its fields. */
 function hasApi({ api }: EngineMachine, version: string): boolean {
   return api !== undefined && isAtLeast(api, version);
 }
@@ -257,7 +257,7 @@ class DockerEngine implements ContainerEngine {
     return units.sort((a, b) => (a.labels.instance < b.labels.instance ? -1 : 1));
   }
 
-  /** The cgroup of a container has its id in its name. */
+  /** Returns the ids of the containers with a process, from the names of cgroups; undefined if /proc can't be read. */
   async alive(): Promise<ReadonlySet<string> | undefined> {
     if ((await readKernelFile('/proc/1/cgroup')) === undefined) return undefined;
     const pids = (await listKernelDirectory('/proc')).filter((name) => /^\d+$/.test(name));
@@ -279,7 +279,7 @@ class DockerEngine implements ContainerEngine {
     }
   }
 
-  /** Podman does not sync the layer of a new container, and after a power cut can neither start it nor list the others. */
+  /** Removes a container whose layer a power cut has damaged: Podman does not sync it, and then can't start it or list the others. */
   async #removeDamaged(id: string): Promise<void> {
     try {
       // Without `force`, a running one stays.
@@ -297,7 +297,7 @@ class DockerEngine implements ContainerEngine {
       .catch((error: unknown) => this.#log.warn({ err: error }, 'could not remove the configuration files of previous containers'));
   }
 
-  /** An app can make its start hang, by a FIFO. That must not hide the other containers. */
+  /** Observes a container unless its start hangs, which an app can cause by a FIFO. That must not hide the other containers. */
   async #observeUnlessStuck(
     { Id: id, Labels: labels, State: state }: Docker.ContainerInfo,
     host: () => Promise<Subnet[]>,
@@ -424,7 +424,7 @@ class DockerEngine implements ContainerEngine {
     }
   }
 
-  /** Asked once for each connection of the event stream. The engine may run on another machine. */
+  /** Returns the facts of the engine's machine, which may be another one. Asks once for each connection of the event stream. */
   async #asked(): Promise<EngineMachine> {
     try {
       const { isPodman, socketPath, timeoutMs: timeout = questionTimeoutMs } = this.#options;
@@ -439,7 +439,7 @@ class DockerEngine implements ContainerEngine {
     }
   }
 
-  /** This node's existing container of that name; undefined while it is being removed. */
+  /** Returns the id of this node's container of that name; undefined if it is missing or being removed. */
   async #existing(name: string): Promise<string | undefined> {
     const found = await this.#inspect(name);
     if (!found || found.State.Status === 'removing' || found.State.Dead) return undefined;
@@ -454,7 +454,7 @@ class DockerEngine implements ContainerEngine {
     return labels.cluster === this.#options.clusterId && labels.node === this.#options.nodeId;
   }
 
-  /** Whether the container exists. Throws if it does not have this node's labels. */
+  /** Checks whether the container exists. Throws if it does not have this node's labels. */
   async #present(id: string): Promise<boolean> {
     if (this.#ours.has(id)) return true;
     const found = await this.#inspect(id);
@@ -536,7 +536,7 @@ class DockerEngine implements ContainerEngine {
     }
   }
 
-  /** The signal that the container has from its image. */
+  /** Returns the signal that the container has from its image. */
   async #declaredSignal(id: string): Promise<string | undefined> {
     const { StopSignal: signal } = ((await this.#inspect(id))?.Config ?? {}) as { StopSignal?: string };
     return signal || undefined;
@@ -653,7 +653,7 @@ class DockerEngine implements ContainerEngine {
     });
   }
 
-  /** The event stream is down, so cached answers may be outdated: Docker may even have been upgraded. */
+  /** Drops cached answers when the event stream is down: Docker may even have been upgraded. */
   #stopCaching(): void {
     forgetApiVersion(this.#options);
     this.#machine = undefined;

@@ -148,7 +148,7 @@ export class DockerEvents {
     );
   }
 
-  /** Each event is one line of JSON, but a line may span several chunks. */
+  /** Reads the event stream. Each event is one line of JSON, but a line may span several chunks. */
   async #read(events: AsyncIterable<string | Buffer>): Promise<void> {
     const decoder = new TextDecoder();
     let rest = '';

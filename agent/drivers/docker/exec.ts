@@ -22,7 +22,7 @@ export interface ExecTarget {
 
 const exit = { tries: 100, everyMs: 50 };
 
-/** A command on a connection that the engine has attached to it. `resizable`: its container or EXEC. */
+/** Wraps the connection that the engine has attached to a command. `resizable`: its container or EXEC. */
 export function connectedRun(socket: Duplex, resizable: Pick<Docker.Exec, 'resize'>, isTerminal: boolean): Omit<DebugRun, 'exitCode'> {
   socket.on('error', () => undefined);
   return {
@@ -41,7 +41,7 @@ export function connectedRun(socket: Duplex, resizable: Pick<Docker.Exec, 'resiz
   };
 }
 
-/** Throws `policy_refused` if a proxy of the Docker socket refuses it, and engine_*. */
+/** Starts a command in the app's container. Throws `policy_refused` if a proxy of the Docker socket refuses it, and engine_*. */
 export function startExec(target: ExecTarget, request: DebugRequest): Promise<DebugRun> {
   return attach(target, request).catch((thrown: unknown) => {
     const doing = `run a command in ${target.instance}`;
@@ -80,7 +80,7 @@ function discard(): Writable {
   return new Writable({ write: (_bytes, _encoding, done) => done() });
 }
 
-/** The engine may close the output before it has noted the exit code. */
+/** Waits for the exit code: the engine may close the output before it has noted it. */
 async function exitCodeOf(exec: Docker.Exec, clock: Clock): Promise<number> {
   for (let tries = 0; tries < exit.tries; tries++) {
     const { ExitCode: code, Running: isRunning } = await exec.inspect();
@@ -90,7 +90,7 @@ async function exitCodeOf(exec: Docker.Exec, clock: Clock): Promise<number> {
   throw new PhotonError('engine_failed', 'Docker has closed the connection to the command, which still runs');
 }
 
-/** Undefined if the image lacks the programs for it, or a proxy denies EXEC. */
+/** Starts a copy in the app's container; undefined if the image lacks the programs for it, or a proxy denies EXEC. */
 export async function startCopy(target: ExecTarget, copy: CopyRequest, host: Docker.HostConfig): Promise<DebugRun | undefined> {
   // Without this capability, the app's own user can use more of its files than root.
   const isRoot = host.Privileged === true || ((host.CapAdd ?? []) as string[]).some((name) => /(DAC_OVERRIDE|^ALL)$/.test(name));

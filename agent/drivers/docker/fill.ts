@@ -32,7 +32,7 @@ export class VolumeFills {
     this.#isPodman = isPodman;
   }
 
-  /** Also ends each fill of these volumes that was interrupted. Throws `process_failed` if an archive is missing. */
+  /** Fills new volumes from their archives, and ends interrupted fills of them. Throws `process_failed` if an archive is missing. */
   async fromArchives(spec: UnitSpec): Promise<void> {
     for (const { content: sha256, hidesImage, pool, sentFor, source: volume, target } of spec.volumes) {
       if (volume.startsWith('/')) continue;
@@ -103,7 +103,7 @@ export class VolumeFills {
     }
   }
 
-  /** For Podman. Moves the files that `get` has put beside the volume into it, if it is still empty. */
+  /** Moves the files that `get` has put beside a volume of Podman into it, if it is still empty. */
   async #throughStaging(spec: UnitSpec, volume: string, get: (fill: Fill) => Promise<string | undefined>): Promise<void> {
     const directory = await this.#volumes.directoryOf(volume);
     if (directory === undefined)
@@ -152,7 +152,7 @@ interface Parts {
   marker: Docker.Volume;
 }
 
-/** False also if the agent can't read it. */
+/** Checks whether a directory is empty; false if the agent can't read it. */
 async function isEmpty(path: string): Promise<boolean> {
   const directory = await opendir(path).catch(() => undefined);
   try {
@@ -170,7 +170,7 @@ async function emptyBeside(directory: string): Promise<string> {
   return path;
 }
 
-/** A rename opens nothing and follows no link, whatever an app has put there. */
+/** Moves all entries to another directory. A rename opens nothing and follows no link, whatever an app has put there. */
 async function moveEntries(from: string, to: string): Promise<void> {
   const { gid, mode, uid } = await stat(from);
   const below = (directory: string, name: Buffer): Buffer => Buffer.concat([Buffer.from(`${directory}/`), name]);
@@ -182,7 +182,7 @@ async function moveEntries(from: string, to: string): Promise<void> {
   for (const name of await readdir(from, 'buffer')) await rename(below(from, name), below(to, name));
 }
 
-/** `v` removes only the container's volumes without a name. */
+/** Removes a volume, or a container with its unnamed volumes, if it exists. */
 async function removeIfPresent(thing: Docker.Container | Docker.Volume): Promise<void> {
   if (await exists(thing)) await ('id' in thing ? thing.remove({ v: true }) : thing.remove());
 }

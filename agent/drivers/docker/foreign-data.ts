@@ -100,7 +100,7 @@ export class ForeignDataFinder {
     return Volumes.filter(({ Labels }) => labelsOf(Labels).cluster !== this.#clusterId);
   }
 
-  /** `all`: also those of stopped containers. */
+  /** Lists the mounts of other programs' containers. `all`: also those of stopped ones. */
   async #mounts(all: boolean): Promise<ForeignMount[]> {
     const listed = await this.#docker.listContainers({ all }).catch((error: unknown) => {
       throw engineError(error, 'list the containers');

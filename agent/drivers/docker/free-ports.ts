@@ -15,7 +15,7 @@ function portsOf({ PortBindings: bindings }: HostConfig): MachinePort[] {
   );
 }
 
-/** Throws `port_taken`. Docker reports other problems itself, and chooses the ports that have no number. */
+/** Throws `port_taken` if a port is in use. Docker reports other problems itself, and chooses the ports that have no number. */
 export async function checkPortsFree(config: HostConfig): Promise<void> {
   for (const one of portsOf(config)) if (one.port > 0) await checkPortFree(one);
 }

@@ -107,7 +107,7 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
-  /** Docker does not ask the registry for a digest that it has pulled before, so such a pull proves no access. */
+  /** Asks the registry for access. Docker does not ask it for a digest that it has pulled before, so such a pull proves nothing. */
   async #checkAccess(image: string, ofCluster: ClusterLogin): Promise<void> {
     await this.#registries.digestOf(image, ofCluster).catch((thrown: unknown) => {
       const { facts, message, next = 'Check the registry; the agent retries the pull' } = asPhotonError(thrown);
@@ -147,7 +147,7 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
-  /** The only name that a push sets. The cluster is part of it, because several may use one engine. */
+  /** Returns the tag of a pushed image, its only name. The cluster is part of it, because several may use one engine. */
   #tagOf(id: string): string {
     return id.replace('sha256', this.#pushRepository());
   }
@@ -183,7 +183,7 @@ export class DockerImages implements ImageStore, PushStore {
     if (failure !== undefined) throw new PhotonError('engine_failed', `Docker could not load the image: ${failure}`);
   }
 
-  /** The name by which the engine knows an image. If it keeps images in containerd, it gives a pushed one another id. */
+  /** Returns the name by which the engine knows an image. If it keeps images in containerd, it gives a pushed one another id. */
   async localName(image: string): Promise<string> {
     return isImageId(image) && (await this.#inspectAs(this.#tagOf(image))) ? this.#tagOf(image) : image;
   }
@@ -205,12 +205,12 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
-  /** The defaults of containers of a local image; empty if it is gone. */
+  /** Returns the defaults of containers of a local image; empty if it is gone. */
   async configOf(image: string): Promise<Partial<Docker.ImageInspectInfo['Config']>> {
     return (await this.#inspect(image))?.Config ?? {};
   }
 
-  /** `isLoaded`: the name is a tag that no pull has set. */
+  /** Finds an image in the engine. `isLoaded`: the name is a tag that no pull has set. */
   async #local(image: string): Promise<{ digest: string; id: string; isLoaded?: boolean } | undefined> {
     const found = await this.#inspect(image);
     if (!found) return undefined;
@@ -320,7 +320,7 @@ function missing(image: string, words: string): PhotonError {
   });
 }
 
-/** The engine reports an unreachable registry with status 500. For the caller the image is missing. */
+/** Converts the error of a pull. The engine reports an unreachable registry with status 500; for the caller the image is missing. */
 function pullError(thrown: unknown, image: string): PhotonError {
   const error = engineError(thrown, `pull ${image}`);
   return statusOf(thrown) === undefined || error.code === 'engine_unreachable' ? error : missing(image, wordsOf(thrown));

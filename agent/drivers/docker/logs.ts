@@ -40,8 +40,8 @@ export class DockerLogs {
   }
 
   /**
-   * Undefined if this node has no container of the instance. Without `follow`, the output ends after the current lines. It throws
-   * `not_found` if the removal of the container interrupts it.
+   * Returns the output of an instance; undefined if this node has no container of the instance. Without `follow`, the output ends after the
+   * current lines. It throws `not_found` if the removal of the container interrupts it.
    */
   async read(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const container = this.#docker.getContainer(containerName(this.#options.clusterId, instanceId));
@@ -86,7 +86,7 @@ export class DockerLogs {
     }
   }
 
-  /** The position after all present lines. */
+  /** Returns the position after all present lines. */
   async #endOf(container: Docker.Container, since: string | undefined, signal: AbortSignal): Promise<string | undefined> {
     const ends = [await this.#lastPosition(container, since, lastLines, signal), await this.#lastPosition(container, since, 1, signal)];
     return ends
@@ -111,12 +111,12 @@ export class DockerLogs {
     return (await this.#lastPosition(container, last, tail, signal)) !== undefined;
   }
 
-  /** A follower also misses lines if it loses its connection, or if the container is removed. */
+  /** Checks whether the log file is damaged before `last`. A follower also misses lines after a lost connection or a removal. */
   async #isDamaged(container: Docker.Container, last: string | undefined, signal: AbortSignal): Promise<boolean> {
     return !(await this.#reaches(container, last, mostLines, signal)) && this.#reaches(container, last, 1, signal);
   }
 
-  /** The number of lines after the last damage, of which there are at least `known`. */
+  /** Returns the number of lines after the last damage, of which there are at least `known`. */
   async #readableLines(container: Docker.Container, last: string, known: number, signal: AbortSignal): Promise<number> {
     let [count, step] = [known, 1];
     for (; count < mostLines && (await this.#reaches(container, last, count + step, signal)); step *= 2) count += step;

@@ -111,7 +111,7 @@ export class MountTargets {
     return [...own, ...others.map((target) => ({ target, isGranted: false }))];
   }
 
-  /** Its version, if it is old. Asked each time, so that an update of runc needs no restart. */
+  /** Returns the version of runc if it is old. Asks each time, so that an update of runc needs no restart. */
   async #oldRunc(): Promise<string | undefined> {
     const answer = await this.#options.docker
       .version()
@@ -180,8 +180,8 @@ export class MountTargets {
   }
 
   /**
-   * Two containers with a common volume can pass each other open directories of all their volumes, and from there to any third one. So a
-   * volume stays shared until the machine boots again.
+   * Marks the volumes as shared if another running container has one of them. Two containers with a common volume can pass each other open
+   * directories of all their volumes, and from there to any third one. So a volume stays shared until the machine boots again.
    */
   async #noteShared(id: string, volumes: readonly string[]): Promise<void> {
     if (volumes.length === 0) return;
@@ -193,7 +193,7 @@ export class MountTargets {
     await markShared([...volumes, ...others.flatMap(volumesOf)]);
   }
 
-  /** So can two containers with a common namespace. It waits for a start that has checked one of their volumes already. */
+  /** Marks the volumes of containers with a common namespace as shared. Waits for a start that has checked one of them already. */
   async #noteJoined(found: Docker.ContainerInspectInfo, volumes: readonly string[]): Promise<void> {
     const id = joinedOf(found);
     if (id === undefined) return;

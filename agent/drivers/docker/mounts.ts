@@ -21,7 +21,7 @@ type Source = PathUse | { kind: 'volume'; name: string; isExternal: boolean; isF
 
 const filePinSuffix = '.file';
 
-/** Whether Docker has this source for the file of a volume, which needs no grant. */
+/** Checks whether Docker has this source for the file of a volume, which needs no grant. */
 export function isFileOfVolume(source: string): boolean {
   return source.startsWith(`${pinsDirectory}/`) && source.endsWith(filePinSuffix);
 }
@@ -38,7 +38,7 @@ function mountedOf(labels: Record<string, string>): Mounted {
   return JSON.parse(labels[mountsLabel] ?? '{"sources":[],"given":[]}') as Mounted;
 }
 
-/** Whether a container with these labels has a grant to start with an old runc, even if the agent can't check its mounts. */
+/** Checks whether a container with these labels has a grant to start with an old runc, even if the agent can't check its mounts. */
 export function mayStartUnchecked(labels: Record<string, string>): boolean {
   return mountedOf(labels).isUnconfined === true;
 }
@@ -97,7 +97,7 @@ export class ContainerMounts {
     });
   }
 
-  /** For an engine that leaves the file systems below a read-only path out. Never rejects. */
+  /** Warns of file systems below a read-only path, for an engine that leaves them out. Never rejects. */
   async warnOfHidden({ labels: { instance }, volumes }: UnitSpec): Promise<void> {
     for (const { source } of volumes.filter((one) => one.readOnly && one.source.startsWith('/'))) {
       const hidden = await mountsBelow(source).catch(() => []);
@@ -160,13 +160,13 @@ export class ContainerMounts {
   }
 }
 
-/** Unless a container also mounts the volume of a file, Docker takes it for unused, and `docker volume prune` deletes it. */
+/** Adds a mount of the whole volume to that of its file. Otherwise Docker takes it for unused, and `docker volume prune` deletes it. */
 function withWholeVolume(volume: UnitSpec['volumes'][number], at: number): UnitSpec['volumes'] {
   const whole = { source: volume.source, target: `/.photoncloud-file-${at}`, readOnly: true, hidesImage: true };
   return volume.isFile ? [volume, whole] : [volume];
 }
 
-/** Another container with the volume may have replaced the file with a link. */
+/** Pins the file of a volume if it is a regular one: another container with the volume may have replaced it with a link. */
 async function pinFile(pins: Pins, name: string, volume: string, directory: string | undefined): Promise<string> {
   const use = (found: OpenPath): Promise<string> =>
     pin(pins, name, found, { field: 'volumes', path: volume }).then(() => pins.pathOf(name));
@@ -192,7 +192,7 @@ async function pin(pins: Pins, name: string, found: OpenPath, { field, path }: P
   await pins.add(name, found).catch((error: Error) => Promise.reject(failed(error.message, error)));
 }
 
-/** Docker would give a container every device in the directory, also those that a container has created there. Returns their number. */
+/** Pins the real devices of a directory, and returns their number. Docker would also pass on those that a container has created there. */
 async function pinDevices(pins: Pins, name: string, directory: OpenPath, source: PathUse): Promise<number> {
   if (!`${directory.real}/`.startsWith('/dev/')) return 0;
   let count = 0;
@@ -216,7 +216,7 @@ function noDevice({ path }: PathUse): PhotonError {
   });
 }
 
-/** The error with the paths that the service names, instead of pins. */
+/** Replaces the pins in an error with the paths that the service names. */
 function withoutPins(error: unknown, sources: readonly Source[], given: readonly string[]): unknown {
   if (!(error instanceof PhotonError) || !error.message.includes(pinsDirectory)) return error;
   const message = error.message.replaceAll(new RegExp(`${pinsDirectory}/[^/]+/ready/\\d+`, 'g'), (found) => {

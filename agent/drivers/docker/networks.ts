@@ -29,7 +29,7 @@ function bridgeOf(network: Pick<Listed, 'Id' | 'Options'>, here: ReadonlySet<str
   return here.has(bridge) ? { bridge } : {};
 }
 
-/** The engine names a bridge after its network's id, unless the network says otherwise. */
+/** Returns the name of a network's bridge. The engine derives it from the id, unless the network sets it. */
 function bridgeNameOf({ Id: id, Options: options }: Pick<Listed, 'Id' | 'Options'>): string {
   return options?.['com.docker.network.bridge.name'] ?? `br-${id.slice(0, 12)}`;
 }
@@ -43,7 +43,7 @@ interface Endpoint {
   IPPrefixLen: number;
 }
 
-/** The container's address that is reachable from this host. The bridges of a rootless or remote engine are not. */
+/** Returns the container's address that is reachable from this host. The bridges of a rootless or remote engine are not. */
 export function reachableAddress(endpoints: readonly Endpoint[], host: readonly Subnet[]): string | undefined {
   const isHere = ({ IPAddress, IPPrefixLen }: Endpoint): boolean => {
     const subnet = parseSubnet(`${IPAddress}/${IPPrefixLen}`);
@@ -66,7 +66,7 @@ export class DockerNetworks implements NetworkStore {
     this.#pool = parsePool(options.networkPool, options.networkPrefix);
   }
 
-  /** Concurrent calls for one service return the same network. */
+  /** Returns the network of a service, and creates it if it is missing. Concurrent calls return the same one. */
   ensure(service: string, hasIpv6 = false): Promise<UnitNetwork> {
     const { clusterId, nodeId } = this.#options;
     const name = networkName(clusterId, nodeId, hasIpv6 ? `${service}_ipv6` : service);
@@ -184,7 +184,7 @@ export class DockerNetworks implements NetworkStore {
   }
 }
 
-/** The engine's message names a file or a kernel module, but not what to do. */
+/** Adds advice to an error about IPv6: the engine's message names a file or a kernel module, but not what to do. */
 function withoutIpv6(failure: PhotonError): PhotonError {
   const advice =
     'Check that the kernel of this node has IPv6 (no ipv6.disable=1 in /proc/cmdline), choose another node with placement, or remove run.ipv6';

@@ -9,7 +9,7 @@ import { reachableAddress } from './networks.ts';
 
 const states: Record<string, UnitState> = { created: 'created', running: 'running', paused: 'running', restarting: 'running' };
 
-/** The address that the container has at each start; undefined if the engine chooses one. */
+/** Returns the address that the container has at each start; undefined if the engine chooses one. */
 export function fixedAddressOf(found: Docker.ContainerInspectInfo): string | undefined {
   for (const { IPAMConfig } of Object.values(found.NetworkSettings.Networks ?? {})) {
     const { IPv4Address: address } = (IPAMConfig ?? {}) as { IPv4Address?: string };
@@ -18,7 +18,7 @@ export function fixedAddressOf(found: Docker.ContainerInspectInfo): string | und
   return undefined;
 }
 
-/** The id of the container whose namespaces it joins. */
+/** Returns the id of the container whose namespaces it joins. */
 export function joinedOf({ HostConfig: host }: Docker.ContainerInspectInfo): string | undefined {
   return [host.NetworkMode, host.PidMode].find((mode) => mode?.startsWith('container:'))?.split(':')[1];
 }
@@ -27,7 +27,7 @@ const healthStates = ['starting', 'healthy', 'unhealthy'] as const;
 const defaultTimeoutMs = 30_000;
 const nanosPerMs = 1_000_000;
 
-/** The health of a running container; undefined if it has no health check. */
+/** Returns the health of a running container; undefined if it has no health check. */
 function healthOf({ State, Config }: Docker.ContainerInspectInfo): UnitHealth | undefined {
   const { Health: health, StartedAt } = State;
   const state = healthStates.find((one) => one === health?.Status);
@@ -46,7 +46,7 @@ function failureOf({ ExitCode, Output, Start, End }: CheckResult, timeoutMs: num
   return { output: Output, ...(Date.parse(End) - Date.parse(Start) >= timeoutMs && { timeoutMs }) };
 }
 
-/** `host`: subnets of this machine. `oomKills`: from the engine's events, as its description has no count. */
+/** Converts a container to a Unit. `host`: subnets of this machine. `oomKills`: from events, as its description has no count. */
 export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet[], oomKills = 0): Unit {
   const state = states[found.State.Status] ?? 'exited';
   // The agent fixes an address only on bridges that this machine has.

@@ -32,7 +32,7 @@ export class DockerOneShots implements OneShots {
     this.#options = options;
   }
 
-  /** Whether a container still needs its `run.files`, although no app has them. */
+  /** Checks whether a container still needs its `run.files`, although no app has them. */
   get isStarting(): boolean {
     return this.#starting > 0;
   }

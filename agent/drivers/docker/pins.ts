@@ -30,7 +30,7 @@ export class Pins {
     for (const name of names) if (name.startsWith(prefix)) await unmount(join(pinsDirectory, name));
   }
 
-  /** Where Docker finds a pin after `publish`. */
+  /** Returns where Docker finds a pin after `publish`. */
   pathOf(name: string): string {
     return join(this.#directory, 'ready', name);
   }
@@ -55,7 +55,7 @@ export class Pins {
     if (this.#isUsed) await rename(join(this.#directory, 'new'), this.pathOf(''));
   }
 
-  /** A running container keeps its own mounts. */
+  /** Unmounts the pins. A running container keeps its own mounts. */
   async remove(): Promise<void> {
     if (this.#isUsed) await unmount(this.#directory);
   }
@@ -82,8 +82,8 @@ export async function withLayers<T>(name: string, layers: readonly string[], use
 }
 
 /**
- * Whether an overlay with this top layer may still exist. One that Docker has unmounted does, while any process keeps a file of it open.
- * With `index=on` the kernel refuses a layer in use, before it refuses the `workdir`. So nothing is mounted. Needs root.
+ * Checks whether an overlay with this top layer may still exist. One that Docker has unmounted does, while any process keeps a file of it
+ * open. With `index=on` the kernel refuses a layer in use, before it refuses the `workdir`. So nothing is mounted. Needs root.
  */
 export async function isLayerInUse(upper: string, lower: string): Promise<boolean> {
   const options = `index=on,lowerdir=${lower},upperdir=${upper},workdir=/proc`;

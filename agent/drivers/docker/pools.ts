@@ -26,7 +26,7 @@ export class Pools {
     this.#clusterId = clusterId;
   }
 
-  /** `engineDirectory`: of the default pool; undefined if it is on another machine. Never rejects. */
+  /** Measures all pools. `engineDirectory`: of the default pool; undefined if it is on another machine. Never rejects. */
   async measure(engineDirectory: string | undefined): Promise<Pool[]> {
     const own = engineDirectory === undefined ? [] : await spaceOf(defaultPool, engineDirectory).catch(() => []);
     const others = [...this.#paths].map(([name, path]) =>
@@ -37,7 +37,7 @@ export class Pools {
     return [own, ...(await Promise.all(others))].flat();
   }
 
-  /** The directory that a volume has in any mounted pool. */
+  /** Returns the directory that a volume has in any mounted pool. */
   async find(volume: string): Promise<Place | undefined> {
     for (const pool of this.#paths.keys()) {
       const place = this.#placeOf(volume, pool);
@@ -46,7 +46,7 @@ export class Pools {
     return undefined;
   }
 
-  /** Throws `mount_missing` and `process_failed`. */
+  /** Creates the directory of a volume in a pool. Throws `mount_missing` and `process_failed`. */
   async create(volume: string, pool: string): Promise<Place> {
     const place = this.#placeOf(volume, pool);
     await createPlace(place);
@@ -95,7 +95,7 @@ export function poolPathOf({ directory }: Place): string {
   return join(directory, '../../../..');
 }
 
-/** Throws `mount_missing`. */
+/** Throws `mount_missing` unless the pool is mounted. */
 export async function checkPool(pool: string, path: string): Promise<void> {
   await checkMounted({ field, path });
   const branch = await missingBranchOf(path);

@@ -4,7 +4,7 @@ import type Docker from 'dockerode';
 
 type Dial = (options: object, done: (error: unknown, stream: Readable) => void) => void;
 
-/** As `container.logs`, which keeps the whole output in memory unless it follows, and parses that of a terminal if it is JSON. */
+/** Streams a container's output. `container.logs` keeps all of it in memory unless it follows, and parses that of a terminal as JSON. */
 export function openLogs(
   container: Docker.Container,
   query: { follow: boolean; since?: string; tail?: number; timestamps?: boolean },

@@ -35,7 +35,7 @@ export function* freeSubnets(pool: Subnet, prefix: number, used: readonly Subnet
   }
 }
 
-/** A subnet of unique local addresses (RFC 4193). All its 56 free bits depend on `seed`, so that two seeds never share one in practice. */
+/** Derives a subnet of unique local addresses (RFC 4193). All 56 free bits depend on `seed`, so in practice two seeds never share one. */
 export function ipv6SubnetOf(seed: string): NonNullable<UnitNetwork['ipv6']> {
   const bits = createHash('sha256').update(seed).digest('hex');
   // Without leading zeros, as the engine and the kernel write them.

@@ -60,7 +60,7 @@ Promise.all([
   outside.length > 0 && retried(() => Promise.any(outside.map(call))),
 ]).then((results) => process.exit(results.reduce((code, result, at) => code + (result ? 2 ** at : 0), ${resultBase})));`;
 
-/** Needs root. Throws if the trial can't show anything. */
+/** Runs the trial. Needs root. Throws if the trial can't show anything. */
 export async function tryNetwork(config: AgentConfig, signal: AbortSignal): Promise<Trial> {
   const trial = new NetworkTrial(config, signal);
   try {
@@ -187,7 +187,7 @@ class NetworkTrial {
     return this.#docker.createContainer({ _query: { name }, _body: body } as Docker.ContainerCreateOptions);
   }
 
-  /** The agent starts no container before its bridge has rules, unless it can have none. */
+  /** Waits for the rules of the bridges: the agent starts no container before its bridge has them, unless it can have none. */
   async #awaitRules(networks: readonly UnitNetwork[]): Promise<void> {
     const { cluster, node } = this.#config;
     const hasRules = async (): Promise<boolean> => {
@@ -215,7 +215,7 @@ function connects(target: Target): Promise<boolean> {
   }).finally(() => socket.destroy());
 }
 
-/** The packet filter knows a socket by the user that created it. Nothing else may run in this process meanwhile. */
+/** Runs `work` as another user: the firewall knows a socket by its creator. Nothing else may run in this process meanwhile. */
 async function asOtherUser<T>(work: () => Promise<T>): Promise<T> {
   process.seteuid?.(otherUid);
   try {
@@ -225,7 +225,7 @@ async function asOtherUser<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Of the store and the DNS servers: those on other machines that this machine itself reaches. */
+/** Returns the members of the store and the DNS servers that are on other machines, and that this machine reaches. */
 async function reachableHosts({ cluster }: AgentConfig): Promise<Target[]> {
   const files = await Promise.all(['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map((path) => diskFiles.read(path)));
   const servers = [...files.join('\n').matchAll(/^nameserver\s+([\d.]+)(?:\s|$)/gm)];

@@ -5,7 +5,7 @@ import type { Usage } from '#plan/explain/usage/usage.ts';
 import type { Unit } from '#platform/ports.ts';
 import type { DockerStats } from './stats.ts';
 
-/** Never rejects: what can't be read is absent. */
+/** Measures a container. Never rejects: what can't be read is absent. */
 export async function usageOfContainer({ hasHostNetwork, id, pid }: Unit, stats: DockerStats): Promise<Usage> {
   // The name of the group has the container's id: a process of this machine with the same pid has another one.
   const usage = pid === undefined ? {} : await usageOfCgroup(pid, id);

@@ -86,7 +86,7 @@ export class DockerVolumes implements VolumeStore {
     await this.#docker.createVolume({ Name: name, Labels: labels, ...(place && { DriverOpts: boundTo(place.directory) }) });
   }
 
-  /** Undefined if the volume is missing, or on Docker's own disk. */
+  /** Returns the pool of a volume; undefined if the volume is missing, or on Docker's own disk. */
   async poolOf(name: string): Promise<string | undefined> {
     return placeOf(await this.#inspect(name))?.pool;
   }
@@ -177,13 +177,13 @@ export class DockerVolumes implements VolumeStore {
     });
   }
 
-  /** Whether the volume exists, and this node's agent has created it. */
+  /** Checks whether the volume exists, and this node's agent has created it. */
   async isOwn(name: string): Promise<boolean> {
     const found = await this.#inspect(name);
     return found !== undefined && this.#isOwn(found);
   }
 
-  /** Undefined if the volume is missing, if Docker mounts something else there, or if Docker runs on another machine. Throws `mount_missing`. */
+  /** Returns a volume's directory; undefined if it is missing, has something else mounted, or Docker is remote. Throws `mount_missing`. */
   async directoryOf(name: string): Promise<string | undefined> {
     const found = await this.#inspect(name);
     const place = placeOf(found);
@@ -206,7 +206,7 @@ export class DockerVolumes implements VolumeStore {
   }
 }
 
-/** Docker's record counts, not the configuration: the data stays where it is if a pool gets another path. */
+/** Returns a volume's pool and directory from Docker's record, not the configuration: the data stays if a pool gets another path. */
 function placeOf(volume: Docker.VolumeInspectInfo | undefined): Place | undefined {
   const [pool, directory] = [volume?.Labels?.[poolLabel], volume?.Options?.['device']];
   return pool !== undefined && directory?.endsWith(`/${volume?.Name}/_data`) ? { pool, directory } : undefined;
@@ -216,7 +216,7 @@ export function isPlain({ Driver: driver, Options: options }: Docker.VolumeInspe
   return driver === 'local' && Object.keys(options ?? {}).length === 0;
 }
 
-/** Beside the volume's directory: no container sees it, and Docker deletes it with the volume. */
+/** Returns the path of a volume's "unwritten" mark, beside its directory: no container sees it, and Docker deletes it with the volume. */
 function markOf(path: string): string {
   return join(path, '../photoncloud-unwritten');
 }

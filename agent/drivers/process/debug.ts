@@ -19,7 +19,7 @@ import type { DebugRun, DebugTarget } from '#agent/core/driver.ts';
 const resizeTimeoutMs = 15_000;
 const shell = ['/bin/sh', '-c', 'command -v bash >/dev/null && exec bash; exec sh'];
 
-/** Undefined if no process of this instance runs. */
+/** Finds the running process of an instance; undefined if there is none. */
 export async function findProcess(starter: LocalStarter, service: string, instanceId: string): Promise<DebugTarget | undefined> {
   const app = (await starter.list()).find(({ name, state }) => name === appProcessPrefix + instanceId && state === 'running');
   return app?.spec.labels?.['service'] === service ? { start: (request) => startBeside(starter, app, request) } : undefined;
@@ -62,7 +62,7 @@ async function startBeside(starter: LocalStarter, app: ObservedProcess, request:
   };
 }
 
-/** Node.js cannot make terminals, but `script` can. */
+/** Wraps a command in `script` to give it a terminal, which Node.js cannot create. */
 async function inTerminal(command: readonly string[], size: TerminalSize): Promise<string[]> {
   const [script, stty] = await Promise.all([findProgram('script'), findProgram('stty')]);
   if (script === undefined || stty === undefined)
@@ -76,7 +76,7 @@ function sizeArguments({ columns, rows }: TerminalSize): string[] {
   return ['rows', String(rows), 'cols', String(columns)];
 }
 
-/** If the app's state file was damaged, only the kernel knows its user. */
+/** Reads the user of a process from the kernel, because the app's state file may be damaged. */
 async function userOf(pid: number): Promise<{ uid: number; gid: number }> {
   const status = await readFile(`/proc/${pid}/status`, 'utf8');
   const effective = (name: string): number => Number(new RegExp(`^${name}:\\s+\\d+\\s+(\\d+)`, 'm').exec(status)?.[1]);

@@ -8,7 +8,7 @@ import { createProcessEngine } from './engine.ts';
 import { ExistingUnits } from './existing-units.ts';
 import { usageOfProcesses } from './usage.ts';
 
-/** If `process.enabled` is false it has no engine. Its processes may still run then, and people can inspect them. */
+/** Opens the driver. If `process.enabled` is false it has no engine; its processes may still run then, and users can inspect them. */
 export function openProcessDriver({ clock, config, files, starter }: Omit<DriverContext, 'log' | 'logFiles'>): Driver {
   const ids = { clusterId: config.cluster.cluster_id, nodeId: config.node.node_id };
   const options = { ...ids, dataDir: config.data_dir, starter, files, ceiling: config.policy.host_access };
@@ -25,7 +25,7 @@ export function openProcessDriver({ clock, config, files, starter }: Omit<Driver
   };
 }
 
-/** The grant for a unit allows no other command. */
+/** Refuses a shell, because the grant for a unit allows no other command. */
 function refuseShell(): Promise<never> {
   const next = 'Log in to the node instead';
   return Promise.reject(new PhotonError('invalid_argument', 'the instance is an existing unit of systemd, which has no shell', { next }));

@@ -37,7 +37,7 @@ export interface ProcessEngineOptions {
 const createdPrefix = 'created:';
 const removeTimeoutS = 10;
 
-/** The engine has no images, networks or volumes. */
+/** Creates the engine, which has no images, networks or volumes. */
 export function createProcessEngine(options: ProcessEngineOptions): Engine {
   return new ProcessEngine(options);
 }
@@ -64,7 +64,7 @@ class ProcessEngine implements Engine {
     this.#files = options.files;
   }
 
-  /** If limits can't be set, processes with limits do not start, and their instances report it. */
+  /** Reports no missing limits: if limits can't be set, processes with limits do not start, and their instances report it. */
   info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }> {
     return Promise.resolve({ version: process.version, liveRestore: true, missingLimits: [] });
   }

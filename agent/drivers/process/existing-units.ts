@@ -27,7 +27,7 @@ interface Options {
 
 /** What the agent needs of the machine. */
 export interface Systemd {
-  /** Without systemd, it is empty. Rejects with `engine_failed`. */
+  /** Returns the properties of a unit; empty without systemd. Rejects with `engine_failed`. */
   show(unit: string): Promise<Properties>;
   control(verb: 'start' | 'stop', unit: string): Promise<unknown>;
   checkPort(port: { addr: string; port: number }): Promise<void>;
@@ -55,7 +55,7 @@ const localSystemd: Systemd = {
   checkPort: checkCanListen,
 };
 
-/** Whether a unit of the engine is an existing unit of systemd. */
+/** Checks whether a unit of the engine is an existing unit of systemd. */
 export const isExistingUnit = (id: string): boolean => id.startsWith(idPrefix);
 
 export class ExistingUnits {
@@ -70,7 +70,7 @@ export class ExistingUnits {
     this.#systemd = options.systemd ?? localSystemd;
   }
 
-  /** An engine with these units too. */
+  /** Returns an engine that has these units besides the processes. */
   addTo(processes: Engine): Engine {
     const instanceOf = (id: string): string => id.slice(idPrefix.length);
     return {
@@ -95,13 +95,13 @@ export class ExistingUnits {
     };
   }
 
-  /** Undefined unless the instance has started a unit. Earlier entries are not part of its grant. */
+  /** Returns the journal source of an instance that has started a unit. Earlier entries are not part of its grant. */
   async journalOf(instance: string): Promise<JournalSource | undefined> {
     const { started, unit = '' } = (await this.#claim(instance)) ?? {};
     return started && { unit, namespace: '*', sinceMs: started.firstMs, isRemoved: () => !existsSync(this.#file(instance)) };
   }
 
-  /** The service of an instance with an existing unit. */
+  /** Returns the service of an instance with an existing unit. */
   async serviceOf(instance: string): Promise<string | undefined> {
     return (await this.#claim(instance))?.labels.service;
   }
@@ -171,7 +171,7 @@ export class ExistingUnits {
     });
   }
 
-  /** The unit's own settings say how it stops, and how long that may take. */
+  /** Stops the unit. Its own settings say how, and how long that may take. */
   async #stop(instance: string): Promise<void> {
     const claim = await this.#claim(instance);
     if (!claim?.started) return;
@@ -210,7 +210,7 @@ function isRunning({ ActiveState: state, SubState: detail }: Properties): boolea
   return state !== 'inactive' && state !== 'failed' && detail?.startsWith('auto-restart') !== true;
 }
 
-/** Then systemd listens at its ports, as root. */
+/** Checks whether a socket activates the unit. Then systemd listens at its ports, as root. */
 function hasSocket({ TriggeredBy: triggers = '' }: Properties): boolean {
   return triggers.includes('.socket');
 }

@@ -7,13 +7,13 @@ import type { Unit } from '#platform/ports.ts';
 import type { KernelProcess } from '#platform/system/procfs.ts';
 import { isExistingUnit } from './existing-units.ts';
 
-/** In the order of the units. Never rejects: what can't be read is absent. */
+/** Measures each unit, in their order. Never rejects: what can't be read is absent. */
 export async function usageOfProcesses(units: readonly Unit[]): Promise<Usage[]> {
   const processes = units.length > 0 ? await kernelProcesses() : [];
   return Promise.all(units.map((unit) => usageOfProcess(unit, processes)));
 }
 
-/** A detached process has a group only if it has limits, and with version 1 only for the controllers of these limits. */
+/** Measures a process with its descendants. A detached one has a cgroup only if it has limits; with version 1, only for those limits. */
 async function usageOfProcess({ id, labels, pid: main }: Unit, processes: readonly KernelProcess[]): Promise<Usage> {
   const isExisting = isExistingUnit(id);
   const leader = processes.find(({ pid, startTime }) => (isExisting ? pid === main : id === `${pid}:${startTime}`));

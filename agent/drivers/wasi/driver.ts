@@ -19,7 +19,7 @@ import { randomBytes } from 'node:crypto';
 import { withHostPath } from '#agent/grants/host-paths.ts';
 import { secretsDirectory } from '#model/secrets/secrets.ts';
 
-/** Undefined unless `wasi.enabled` is true. */
+/** Opens the driver; undefined unless `wasi.enabled` is true. */
 export function openWasiDriver({ clock, config, files }: DriverContext): Driver | undefined {
   if (!config.wasi?.enabled) return undefined;
   // In the agent's own directory, the driver process would adopt these processes.
@@ -46,7 +46,7 @@ export function openWasiDriver({ clock, config, files }: DriverContext): Driver 
   };
 }
 
-/** A shell would run programs of the machine, on a node that may allow only modules. */
+/** Refuses a shell: it would run programs of the machine, on a node that may allow only modules. */
 function refuseShell(): Promise<never> {
   const next = 'Read its output with photoncloud-ctl logs';
   return Promise.reject(new PhotonError('invalid_argument', 'the instance is a WebAssembly module, which has no shell', { next }));

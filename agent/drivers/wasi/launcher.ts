@@ -70,7 +70,7 @@ export function launcherCommand({ args = [], command: [module = '', ...first] = 
   return ['perl', '-e', launcher, '--', module, name, digest, String(directories.length), ...directories.flat(), ...first, ...args];
 }
 
-/** The variables of the launcher that become these variables of the module. */
+/** Returns the variables of the launcher that become these variables of the module. */
 export function forModule(variables: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(variables).map(([name, value]) => [variablePrefix + name, value]));
 }

@@ -32,7 +32,7 @@ export class DirectorySizes {
     this.#measure = measure;
   }
 
-  /** The known sizes, after waiting at most this time for new ones. Forgets all other directories. */
+  /** Returns the known sizes, after waiting at most this time for new ones. Forgets all other directories. */
   async read(paths: readonly string[], patienceMs: number): Promise<ReadonlyMap<string, DirectorySize>> {
     for (const known of this.#sizes.keys()) if (!paths.includes(known)) this.#sizes.delete(known);
     const open = paths.flatMap((path) => this.#renew(path) ?? []);
@@ -61,7 +61,7 @@ export class DirectorySizes {
   }
 }
 
-/** Space on the disk, without other file systems below the directory; undefined if it can't be read. */
+/** Returns the space that a directory takes, without other file systems below it; undefined if it can't be read. */
 async function measureDirectory(path: string): Promise<number | undefined> {
   const printed: string[] = [];
   await withHostPath({ kind: 'read', path, field: 'volumes' }, undefined, async ({ held }) => {

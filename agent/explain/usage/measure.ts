@@ -19,7 +19,7 @@ export interface RunningUnit {
 
 /** Reads counters once. `UsageMeter` computes rates from them. */
 export interface Measure {
-  /** In the order of the units. */
+  /** Measures the units, in their order. */
   units(units: readonly RunningUnit[]): Promise<Usage[]>;
   machine(): Promise<{ usage: Usage; disks: DiskSpace[] }>;
 }
@@ -43,12 +43,12 @@ export function createMeasure(dataDir: string, drivers: readonly Driver[]): Meas
   };
 }
 
-/** The disk with the node's images, or with its volumes; undefined if it is on another machine, or not known yet. */
+/** Returns the disk with the node's images, or with its volumes; undefined if it is on another machine, or not known yet. */
 export async function engineDiskOf(drivers: readonly Driver[], content: keyof StorageDirectories): Promise<DiskSpace | undefined> {
   return (await spaceOf(drivers.flatMap((driver) => driver.storageDirectories?.()[content] ?? [])))[0];
 }
 
-/** Those of `dataDir` and the drivers' storage that are full or read-only. */
+/** Returns the disks of `dataDir` and of the drivers' storage that are full or read-only. */
 export async function unusableDisksOf(dataDir: string, drivers: readonly Driver[]): Promise<UnusableDisk[]> {
   const found: UnusableDisk[] = [];
   for (const path of [dataDir, ...storageOf(drivers)]) {
@@ -80,7 +80,7 @@ async function ofMachine(): Promise<Usage> {
   return usageOfMachine({ stat, meminfo, net, diskstats, disks, virtual });
 }
 
-/** Of the file systems with these directories. */
+/** Returns the used and free space of the file systems with these directories. */
 async function spaceOf(paths: readonly string[]): Promise<DiskSpace[]> {
   const found = new Map<number, DiskSpace>();
   for (const path of paths) {

@@ -56,14 +56,13 @@ export class UsageMeter implements Part {
     this.#running = new Map(running.slice(0, mostInstances).map((one) => [`${one.service}/${one.instanceId}`, one]));
   }
 
-  /** The latest measurement. */
   async sample(): Promise<Sample> {
     if (this.#last && this.#options.clock.monotonic() - this.#last.atMs < everyMs) return this.#last;
     this.#open ??= this.#measure().finally(() => (this.#open = undefined));
     return this.#open;
   }
 
-  /** The current usage. Takes two seconds if there is no other measurement of the last seconds. */
+  /** Returns the current usage. Takes two seconds if there is no other measurement of the last seconds. */
   async load(): Promise<NodeLoad> {
     for (;;) {
       const last = await this.sample();

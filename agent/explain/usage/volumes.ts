@@ -41,7 +41,7 @@ export class NodeVolumes implements Part {
     this.#orders = orders;
   }
 
-  /** Instances without a container or process do not count: the policy of the node may refuse their paths. */
+  /** Notes the volumes in use. Instances without a container or process do not count: the node's policy may refuse their paths. */
   follow({ work }: Pick<PassResult, 'work'>): void {
     const running = work.filter(({ unit }) => !unit.known || unit.value !== undefined);
     this.#used = new Set(running.flatMap(({ assignment }) => shareableVolumes(assignment.run)).slice(0, mostVolumes));
@@ -77,7 +77,7 @@ export class NodeVolumes implements Part {
     return ((await this.#options.named?.list(new Set([name]))) ?? []).some((volume) => volume.name === name);
   }
 
-  /** As `VolumeStore.remove`, and removes its mark. Of a directory it removes only the mark, once the directory is gone. */
+  /** Removes a volume as `VolumeStore.remove` does, and its mark. Of a directory it removes only the mark, once the directory is gone. */
   async remove(user: string, name: string): Promise<boolean> {
     const { named, report } = this.#options;
     const instance = this.#expected.get(name);

@@ -51,7 +51,7 @@ export class LocalNames implements Part {
     this.#options = options;
   }
 
-  /** `before`: from the node's record. It stays until the first observation, so that a restart of the agent moves no name. */
+  /** Returns the report. `before`, from the node's record, stays until the first observation, so that a restart moves no name. */
   report(before: Report | undefined): Report | undefined {
     return this.#desired.isUsed ? (this.#report ?? before) : undefined;
   }

@@ -6,7 +6,7 @@ import { isInSubnet } from '#plan/ingress/node/lan.ts';
 /** In ms. */
 interface Times {
   monotonic(): number;
-  /** Processor time, so that a busy machine drops no packet. */
+  /** Returns the processor time used, so that a busy machine drops no packet. */
   used(): number;
 }
 

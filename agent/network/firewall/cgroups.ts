@@ -17,7 +17,7 @@ const unsupported = (why: string): PhotonError =>
 
 const findHierarchy = (): string | undefined => ['', 'unified'].find((one) => existsSync(join(mounts, one, 'cgroup.controllers')));
 
-/** The path of a cgroup as rules name it; undefined if it does not exist. `name`: below the root of the hierarchy. */
+/** Returns the path of a cgroup as rules name it; undefined if it does not exist. `name`: below the root of the hierarchy. */
 export function cgroupPathOf(name: string): string | undefined {
   const hierarchy = findHierarchy();
   return hierarchy !== undefined && existsSync(join(mounts, hierarchy, name)) ? join(hierarchy, name) : undefined;
@@ -54,7 +54,7 @@ export class FilterCgroups {
     return found;
   }
 
-  /** A kernel that refuses one rule refuses the whole table. */
+  /** Throws unless the kernel can match a cgroup: if it refuses one rule, it refuses the whole table. */
   async #checkSupport(path: string): Promise<void> {
     if (this.#isSupported) return;
     const script = `table inet ${this.#prefix} { chain check { type filter hook output priority 0; ${inCgroup({ path })} accept; }; }\n`;

@@ -5,7 +5,7 @@ import { addressOfNumber } from '#model/core/address.ts';
 import { isInServiceRange, parseServiceRange, type ServiceRange } from '#model/network/service-range.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 
-/** A network of this machine, one of its DNS servers, or the other end of an open connection, such as the one to the store. */
+/** Finds a conflict with the range: a network of this machine, a DNS server, or the peer of an open connection, as to the store. */
 export async function conflictWith(text: string): Promise<string | undefined> {
   const range = parseServiceRange(text);
   if (!range) return undefined;
@@ -13,7 +13,7 @@ export async function conflictWith(text: string): Promise<string | undefined> {
   return network ? `${addressOfNumber(network.base)}/${network.prefix}` : peerIn(range);
 }
 
-/** Wider networks, such as that of a default route, do not use its addresses. */
+/** Checks whether a network is inside the range. Wider ones, such as that of a default route, do not use its addresses. */
 function isWithin({ first, size }: ServiceRange, { base, prefix }: { base: number; prefix: number }): boolean {
   return 2 ** (32 - prefix) <= size && base >= first && base < first + size;
 }
@@ -27,7 +27,7 @@ async function peerIn(range: ServiceRange): Promise<string | undefined> {
 
 const established = /: (?:0{16}FFFF0000)?([0-9A-F]{8}):[0-9A-F]{4} (?:0{16}FFFF0000)?([0-9A-F]{8}):[0-9A-F]{4} 01 /g;
 
-/** Without connections from a virtual address, which another agent on this machine may serve. */
+/** Lists the peers of open connections, except those from a virtual address, which another agent on this machine may serve. */
 function peersIn(table: string, range: ServiceRange): string[] {
   const addressOf = (hex: string): string => addressOfNumber(Buffer.from(hex, 'hex').readUInt32LE());
   return [...table.matchAll(established)].flatMap(([, own = '', peer = '']) =>

@@ -16,7 +16,7 @@ export class LastKnown<Item> {
     this.#required = required;
   }
 
-  /** `current`, or the last list if it is undefined; undefined if there never was one. */
+  /** Saves and returns `current`, or returns the last list if it is undefined; undefined if there never was one. */
   async after(current: readonly Item[] | undefined): Promise<readonly Item[] | undefined> {
     this.#items = current ?? this.#items ?? (await this.#files.readAs(this.#path, (text) => this.#parse(text)));
     if (current && current !== this.#saved?.items) await this.#save(current).catch(() => undefined);

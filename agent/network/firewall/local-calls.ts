@@ -30,7 +30,7 @@ export class LocalCalls implements Part {
     this.#options = options;
   }
 
-  /** Must precede the actions of a pass. */
+  /** Notes the state of the firewall. Call before the actions of a pass. */
   note(observed: PacketFilterSnapshot): void {
     this.#observed = observed.view.known && observed.view.value.forwarding !== undefined ? observed : undefined;
     for (const [key, service] of servicesOf(this.#observed)) this.#services.set(key, service);
@@ -59,7 +59,7 @@ export class LocalCalls implements Part {
     );
   }
 
-  /** The callers of the last day. */
+  /** Returns the callers of the last day. */
   async seenCalls(): Promise<CallView[]> {
     await this.collect();
     this.#services = new Map(servicesOf(this.#observed));

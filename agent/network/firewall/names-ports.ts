@@ -36,7 +36,6 @@ export class NamesPorts {
     this.#random = random;
   }
 
-  /** The port of each process. */
   async choose(sidecars: readonly SidecarState[], machine: MachinePorts): Promise<ReadonlyMap<string, number>> {
     const before = (this.#ports ??= await this.#load());
     const ports = new Map<string, number>();

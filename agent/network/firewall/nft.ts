@@ -108,7 +108,7 @@ class NftTable implements PacketFilter {
     if (previous !== undefined && previous !== range) await removeLocalRange(previous, this.#table);
   }
 
-  /** A write between a flush and the next `view` must not hide that flush. */
+  /** Applies the rules, and notes a flush under Podman: a write between a flush and the next `view` must not hide it. */
   async #apply(script: string): Promise<void> {
     if (!this.#isPodman || !this.#hasTable) return applyRules(script);
     if (!(await replaceTable(this.#table, script))) this.#isPodmanFlushed = true;
@@ -175,7 +175,7 @@ class NftTable implements PacketFilter {
     return (await listenProblem(address, port))?.code !== 'EADDRINUSE';
   }
 
-  /** An abstract socket belongs to a network namespace, like the port, and ends with its process. */
+  /** Reserves a port number by an abstract socket, which belongs to a network namespace, like the port, and ends with its process. */
   lockPort(port: number): Promise<{ cancel(): void } | undefined> {
     const server = createServer((socket) => socket.destroy()).unref();
     return startListening(server, { path: `\0photoncloud-port-${port}` }, {}).then(
@@ -207,7 +207,7 @@ export async function overwrite(path: string, text: string): Promise<void> {
   }
 }
 
-/** Whether the machine itself has the first and the last address. */
+/** Checks whether the machine itself has the first and the last address. */
 async function isLocalRange(range: string): Promise<boolean> {
   const parsed = parseServiceRange(range);
   if (!parsed) return false;

@@ -89,7 +89,7 @@ export class FilterObserver implements Part {
     this.#addresses.close();
   }
 
-  /** Undefined if the agent must leave the packet filter alone. */
+  /** Returns the snapshot of the firewall; undefined if the agent must leave it alone. */
   async observe(question: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
     const { cgroups, hasNftablesBackend, isNodeDeleted, isTrusted, networks, range, sidecars, users } = question;
     const { packetFilter, sidecarUser, uid } = this.#interfaces;
@@ -148,7 +148,7 @@ export class FilterObserver implements Part {
     return this.#change((filter) => filter.remove(range), { table: 'absent', isLocal: false });
   }
 
-  /** `after`: what is known after the change, without another look. */
+  /** Changes the firewall. `after`: what is known after the change, without another look. */
   async #change(change: (filter: PacketFilter) => Promise<void>, after: Partial<FilterView>): Promise<void> {
     try {
       await change(this.#filter());

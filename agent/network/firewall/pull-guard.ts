@@ -100,7 +100,7 @@ export class PullGuard {
       : removeTable(this.#table));
   }
 
-  /** The guard's own writes are reported as removals too. */
+  /** Writes the table again if it is missing. The guard's own writes are reported as removals too. */
   async #restore(): Promise<void> {
     if ((await listTable(this.#table).catch(() => undefined)) === undefined) await this.#update();
   }
@@ -135,7 +135,7 @@ export class PullGuard {
   }
 }
 
-/** The local ports of a mirror or a proxy, whose URL may lack the scheme. */
+/** Returns the local ports of a mirror or a proxy, whose URL may lack the scheme. */
 async function localPortsAt(helper: string): Promise<LocalPort[]> {
   const url = URL.parse(helper.includes('://') ? helper : `http://${helper}`);
   if (!url) return [];

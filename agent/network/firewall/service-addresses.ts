@@ -39,7 +39,7 @@ export class ServiceAddresses {
     );
   }
 
-  /** Undefined until the store has listed them. */
+  /** Returns the addresses; undefined until the store has listed them. */
   get records(): readonly ServiceAddress[] | undefined {
     return this.#list;
   }

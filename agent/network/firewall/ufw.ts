@@ -58,7 +58,7 @@ export class Ufw implements Part {
     this.#mirror?.close();
   }
 
-  /** Never rejects. */
+  /** Updates the rules, unless an update is running. Never rejects. */
   #turn(): Promise<void> {
     return (this.#running ??= this.#update()
       .catch((err: unknown) => {
@@ -85,7 +85,7 @@ export class Ufw implements Part {
     [this.#last.retryAtMs, this.#problem] = [Number.POSITIVE_INFINITY, undefined];
   }
 
-  /** A rule that ufw refuses, such as one for IPv6 while that is off, must not keep other nodes out. */
+  /** Runs all calls, then throws the first error: a rule that ufw refuses, such as one for IPv6, must not keep other nodes out. */
   async #apply(calls: readonly string[][]): Promise<void> {
     const failures: unknown[] = [];
     for (const args of calls) {
@@ -98,7 +98,7 @@ export class Ufw implements Part {
     if (failures.length > 0) throw failures[0];
   }
 
-  /** Undefined while a record is unknown. Not from the pass, which has no records in a restored cluster: the nodes must reach that too. */
+  /** Reads the facts from a mirror; undefined while one is unknown. In a restored cluster, which nodes must reach, a pass has none. */
   #readFacts(): UfwFacts | undefined {
     const { apiPort, config, store } = this.#options;
     const clusterId = config.cluster.cluster_id;

@@ -9,7 +9,7 @@ const defaultRoutes = { route: /^(\S+)\t0{8}\t/gm, ipv6_route: /^0{32} 00 .* (\S
 
 const entriesOf = (path: string): Promise<string[]> => readdir(`/sys/class/net/${path}`).catch(() => []);
 
-/** The bridges with a default route, or with a network card among their ports. */
+/** Returns the bridges with a default route, or with a network card among their ports. */
 export async function uplinkBridges(): Promise<string[]> {
   const found: string[] = [];
   for (const name of Object.keys(networkInterfaces()).filter((one) => candidate.test(one))) {
@@ -27,7 +27,7 @@ export async function hasDefaultRoute(name: string): Promise<boolean> {
   return false;
 }
 
-/** Also a VLAN or a bond, which have lower interfaces. */
+/** Checks whether a port is a network card, or a VLAN or bond, which have lower interfaces. */
 export async function isCard(port: string): Promise<boolean> {
   return (await entriesOf(port)).some((entry) => entry === 'device' || entry.startsWith('lower_'));
 }

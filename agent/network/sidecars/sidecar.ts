@@ -54,7 +54,7 @@ export class MeshStore {
     this.#options = options;
   }
 
-  /** The files on disk. Reads them again if `fresh`. */
+  /** Returns the files on disk. Reads them again if `fresh`. */
   async view(fresh: boolean): Promise<MeshFiles> {
     if (fresh || !this.#isScanned) await this.#scan();
     const view: MeshFiles = { files: new Map(this.#configs), certificates: new Map(), previous: new Map(), kept: new Set(this.#kept) };
@@ -66,13 +66,12 @@ export class MeshStore {
     return view;
   }
 
-  /** Called if a sidecar does not serve the expected files: `view` then reads the disk again. */
+  /** Makes the next `view` read the disk again. Call if a sidecar does not serve the expected files. */
   expectReload(): void {
     this.#isScanned = false;
     this.#reloadExpectedAtMs = this.#options.clock.monotonic();
   }
 
-  /** Time of the last `expectReload`, monotonic ms. */
   get reloadExpectedAtMs(): number | undefined {
     return this.#reloadExpectedAtMs;
   }
@@ -167,7 +166,7 @@ export class MeshStore {
   }
 }
 
-/** Path of the admin socket of a service's sidecar. */
+/** Returns the path of the admin socket of a service's sidecar. */
 export function adminSocket(config: AgentConfig, paths: AgentPaths, service: string): string {
   if (config.mesh.isolation === 'node') return `${paths.mesh}/admin.sock`;
   // A service name can be too long for a socket's path.
@@ -182,13 +181,13 @@ export type SidecarNames = ReadonlyMap<string, { port: number; range: string }>;
 
 const [portFlag, rangeFlag] = ['--names-port', '--service-range'];
 
-/** Where a process accepts calls to virtual addresses, by its arguments. */
+/** Returns where a process accepts calls to virtual addresses, by its arguments. */
 export function namesFlagsOf({ args }: Pick<ProcessSpec, 'args'>): { port: number; range: string } | undefined {
   const [port, range] = [portFlag, rangeFlag].map((flag) => (args.includes(flag) ? args[args.indexOf(flag) + 1] : undefined));
   return port === undefined || range === undefined ? undefined : { port: Number(port), range };
 }
 
-/** The sidecar process for the whole directory, or for one service's file. */
+/** Returns the sidecar process for the whole directory, or for one service's file. */
 export function sidecarProcess(
   config: AgentConfig,
   paths: AgentPaths,
@@ -278,7 +277,7 @@ function texts(value: unknown): string[] {
   throw new TypeError('it sent another value than a list');
 }
 
-/** A count, or a time that can be formatted. */
+/** Returns the value if it is a count or a time that can be formatted, and throws otherwise. */
 function number(value: unknown): number {
   if (typeof value === 'number' && value >= 0 && value <= 8.64e15) return value;
   throw new TypeError('it sent another value than a number');
@@ -295,7 +294,7 @@ const servedBy = ({ service, config_digest, instances, fingerprint_sha256, trust
   problems: problems.map((problem) => text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem)))),
 });
 
-/** The admin API of a sidecar over its Unix socket. */
+/** Creates a client of a sidecar's admin API, over its Unix socket. */
 export function createSidecarAdmin(socketPath: string): SidecarAdmin {
   const countsOf = async (service: string, instance: string): Promise<Record<string, unknown>> => {
     const query = new URLSearchParams({ service, instance });

@@ -19,7 +19,7 @@ const check = `cd "$1" || exit; shift
 while [ "$1" != -- ]; do [ -r "$1" ] || { echo "it can't read $1" >&2; exit 1; }; shift; done
 shift; exec "$@" --version`;
 
-/** Undefined: the sidecars run as the agent's user. `processes`: those that the previous agent has left. */
+/** Returns the user for sidecars; undefined if they run as the agent's user. `processes`: those that the previous agent has left. */
 export async function findSidecarUser(
   config: AgentConfig,
   processes: readonly ObservedProcess[],

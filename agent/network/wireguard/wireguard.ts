@@ -39,7 +39,7 @@ interface Saved {
   link: WireguardInterface;
 }
 
-/** Undefined if this machine is in no mesh. Throws `invalid_config`. */
+/** Reads the saved mesh; undefined if this machine is in none. Throws `invalid_config`. */
 async function readSaved(paths: AgentPaths): Promise<Saved | undefined> {
   const state = await readWireguardState(diskFiles, paths);
   if (!state) return undefined;
@@ -50,7 +50,7 @@ async function readSaved(paths: AgentPaths): Promise<Saved | undefined> {
   return { state, publicKey, link: new WireguardInterface(paths, publicKey) };
 }
 
-/** photoncloud-agent wireguard: restores the mesh at a boot, before the store listens there. */
+/** Restores the mesh at a boot, before the store listens there (`photoncloud-agent wireguard`). */
 export async function restoreWireguard(dataDir: string, nowMs: number): Promise<void> {
   const saved = await readSaved(pathsOf(dataDir));
   await saved?.link.apply(saved.state, nowMs, false);
@@ -112,13 +112,13 @@ export class Wireguard implements Part {
     await this.#running;
   }
 
-  /** The errors of the store's client know nothing of the mesh. */
+  /** Logs if the mesh cuts this node off the store: the errors of the store's client do not show that. */
   async #explainSilence(): Promise<void> {
     const cut = this.#mirror?.state() === 'live' ? undefined : await findCutOff(this.#saved?.state);
     if (cut) this.#options.log.error({ next: cut.advice }, cut.message);
   }
 
-  /** Never rejects. */
+  /** Updates the interface, unless an update is running. Never rejects. */
   #turn(): Promise<void> {
     return (this.#running ??= this.#update()
       .then(() => void (this.#problem = undefined))

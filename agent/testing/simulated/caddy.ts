@@ -35,12 +35,11 @@ export class SimulatedCaddy {
     };
   }
 
-  /** The running configuration. */
   config(): unknown {
     return structuredClone(this.#config);
   }
 
-  /** Like a restart without a saved configuration. */
+  /** Drops the configuration, like a restart without a saved one. */
   restartEmpty(): void {
     this.#config = undefined;
   }

@@ -137,7 +137,7 @@ export class SimulatedDocker {
     return [...this.#containers.values()].map(({ unit }) => ({ ...unit }));
   }
 
-  /** What the running containers were created with. */
+  /** Returns what the running containers were created with. */
   runningSpecs(): UnitSpec[] {
     return [...this.#containers.values()].flatMap(({ spec, unit }) => (unit.state === 'running' ? spec : []));
   }
@@ -160,7 +160,7 @@ export class SimulatedDocker {
     if (container?.unit.state === 'running') this.#exited(container, exitCode);
   }
 
-  /** Like a reboot. */
+  /** Stops all containers, like a reboot. */
   stopAll(): void {
     for (const container of this.#containers.values()) if (container.unit.state === 'running') this.#exited(container, killedExitCode);
   }
@@ -171,7 +171,7 @@ export class SimulatedDocker {
     if (container) this.#remove(container);
   }
 
-  /** Like `docker network prune`: removes bridges without a running container. */
+  /** Removes bridges without a running container, like `docker network prune`. */
   pruneNetworks(): void {
     for (const name of this.#networks.keys()) if (!this.#isUsed(name)) this.#networks.delete(name);
   }

@@ -66,7 +66,6 @@ export class SimulatedFiles {
     }
   }
 
-  /** Names of the files and directories in a directory. */
   list(path: string): string[] {
     const names = new Set<string>();
     const prefix = `${path}/`;

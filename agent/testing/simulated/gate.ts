@@ -34,7 +34,7 @@ export class Life {
     return this.#alive;
   }
 
-  /** Like SIGKILL: running calls never get an answer. */
+  /** Ends the agent like SIGKILL: running calls never get an answer. */
   end(): void {
     if (!this.#alive) return;
     this.#alive = false;

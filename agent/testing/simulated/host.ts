@@ -151,7 +151,7 @@ export class SimulatedHost implements SimulatedMachine {
     return this.#foreign.has(`${addr}:${port}`);
   }
 
-  /** The listener at this address: an instance, a foreign process, or undefined. */
+  /** Returns the listener at this address: an instance, a foreign process, or undefined. */
   holderOf(addr: string, port: number): { instance?: string } | undefined {
     if (this.isForeign(addr, port) || this.systemd.listensAt(addr, port)) return {};
     const instance = this.docker.listenerAt(addr, port) ?? this.processes.listenerAt(port);

@@ -28,7 +28,7 @@ export class SimulatedPacketFilter {
     this.#host = host;
   }
 
-  /** Like a restart of the nftables service. */
+  /** Deletes all tables, like a restart of the nftables service. */
   flush(): void {
     const names = [...this.tables.keys()];
     this.tables.clear();

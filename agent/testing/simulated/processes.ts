@@ -61,13 +61,13 @@ export class SimulatedProcesses {
     };
   }
 
-  /** The running process of that name. */
+  /** Returns the running process of that name. */
   running(name: string): ObservedProcess | undefined {
     const found = this.#processes.get(name);
     return found?.observed.state === 'running' ? found.observed : undefined;
   }
 
-  /** The running processes of all agents. */
+  /** Returns the running processes of all agents. */
   all(): ObservedProcess[] {
     return [...this.#processes.values()].map(({ observed }) => observed).filter(({ state }) => state === 'running');
   }
@@ -94,7 +94,7 @@ export class SimulatedProcesses {
     }
   }
 
-  /** Only the parent gets an exit code, unless the spec has `keepExit`. */
+  /** Returns a process as this agent sees it: only the parent gets an exit code, unless the spec has `keepExit`. */
   #seenBy({ observed, parent }: Process, life: Life): ObservedProcess {
     const { exitCode, ...rest } = observed;
     return { ...rest, ...(exitCode !== undefined && (parent === life || rest.spec.keepExit) ? { exitCode } : {}) };

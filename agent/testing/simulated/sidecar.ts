@@ -42,7 +42,7 @@ function configPaths(host: SimulatedMachine, { spec }: ObservedProcess): string[
   return config.endsWith('.toml') ? [config] : host.files.list(config).map((name) => `${config}/${name}`);
 }
 
-/** Its callers confirm a drain at once. */
+/** Checks whether a sidecar accepts calls to an instance. Its callers confirm a drain at once. */
 function isAccepting(host: SimulatedMachine, running: ObservedProcess, instanceId: string): boolean {
   const tables = configPaths(host, running).flatMap((path) => host.files.read(path)?.split('[[instance]]') ?? []);
   return tables.some((table) => table.includes(`id = "${instanceId}"`) && table.includes('draining = false'));

@@ -42,7 +42,7 @@ export class SimulatedAuthority {
     return made;
   }
 
-  /** The API for the agent of one node on this machine. */
+  /** Returns the API for the agent of one node on this machine. */
   signer(host: SimulatedMachine, life: Life, nodeId: string): Signer {
     const clusterId = this.#clusterId;
     const bundle = (): string => this.generations.map(({ root }) => root.certPem).join('');

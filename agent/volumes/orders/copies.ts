@@ -63,13 +63,13 @@ export class Copies {
     }
   }
 
-  /** Whether a copy exists and has any entry. */
+  /** Checks whether a copy exists and has any entry. */
   async hasData(volume: OrderVolume): Promise<boolean> {
     const names = await this.withDirectory(volume, ({ held }) => readdir(held));
     return names?.some((name) => name !== 'lost+found' || !volume.source.startsWith('/')) ?? false;
   }
 
-  /** Whether a copy is the volume of an image to which no app has written. */
+  /** Checks whether a copy is the volume of an image to which no app has written. */
   async hasOnlyImageFiles({ source }: OrderVolume): Promise<boolean> {
     return !source.startsWith('/') && (await this.#named(source).withData((name) => name === source)).length === 0;
   }
@@ -190,7 +190,7 @@ export function unusable(source: string, why: string): PhotonError {
   return new PhotonError('process_failed', `could not use ${source}: ${why}`);
 }
 
-/** The same for two nodes only if they see one directory, on one machine or on a network file system. */
+/** Identifies a directory. Two nodes get the same result only if they see the same one, on one machine or a network file system. */
 export async function identityOf({ held }: OpenCopy): Promise<string> {
   const { birthtimeNs, ino } = await stat(held, { bigint: true });
   return `${ino} ${birthtimeNs}`;

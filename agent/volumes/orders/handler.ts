@@ -45,7 +45,7 @@ export interface OrderTools {
   pullImage: (run: OrderRun, image: OrderImage) => Promise<void>;
 }
 
-/** Whether an order that has not ended has marked a copy as `incoming` or `leaving`. */
+/** Checks whether an order that has not ended has marked a copy as `incoming` or `leaving`. */
 export function isInTransit({ marks, orderOf }: Pick<OrderTools, 'marks' | 'orderOf'>, source: string): boolean {
   const mark = marks.get(source);
   return mark !== undefined && mark.state !== 'outdated' && orderOf(mark.order) !== undefined;

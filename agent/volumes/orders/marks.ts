@@ -43,7 +43,7 @@ export class Marks {
     return this.#marks.has(name) ? (this.#marks.get(name) ?? { source, state: 'outdated', order: '' }) : undefined;
   }
 
-  /** Whether this order has marked the copy, and with this state. */
+  /** Checks whether this order has marked the copy, and with this state. */
   has({ order, source, state }: Mark): boolean {
     const found = this.get(source);
     return found?.order === order && found.state === state;

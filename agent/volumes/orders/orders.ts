@@ -83,7 +83,7 @@ export class Orders implements Part {
     this.#handlers = openHandlers?.(tools) ?? {};
   }
 
-  /** With those that orders are about to set: a node that returns must start no app before it has marked its copies. */
+  /** Returns the marks, with those that orders are about to set: a node that returns must start no app before it has marked its copies. */
   marks(): MarkViews {
     const due = this.#read().valid.filter(({ record }) => record.step === 'mark' && !this.#isOver(record));
     const sources = due.flatMap(({ record }) => record.volumes.map(({ source }) => source));
@@ -121,7 +121,7 @@ export class Orders implements Part {
     timer.cancel();
   }
 
-  /** `ids` has those of invalid orders too. */
+  /** Returns the node's valid orders, and the ids of all, including invalid ones. */
   #read(): { ids: Set<string>; valid: Entry<VolumeOrder>[] } {
     const { clusterId, mirror, nodeId } = this.#options;
     const prefix = prefixOf(clusterId, 'volume-order', nodeId);

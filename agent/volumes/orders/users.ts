@@ -18,12 +18,12 @@ async function mountsOf(pid: number | string): Promise<Mount[]> {
   return lines.map((line) => line.split(' ')).map(([, , device = '', root, point]) => ({ device, root: plain(root), point: plain(point) }));
 }
 
-/** A mount point below a directory; undefined if it has none. */
+/** Returns a mount point below a directory; undefined if it has none. */
 export async function mountBelow(real: string): Promise<string | undefined> {
   return (await mountsOf(process.pid)).find(({ point }) => point !== real && isWithin(point, real))?.point;
 }
 
-/** The process in words; undefined if there is none. */
+/** Names a process that uses the directory; undefined if there is none. */
 export async function processUsing({ real }: { real: string }): Promise<string | undefined> {
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name) && name !== String(process.pid));
   const pid = (await withMount(pids, real)) ?? (await withOpenFile(pids, real));

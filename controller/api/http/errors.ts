@@ -49,7 +49,7 @@ export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, 
   };
 }
 
-/** fastify's own refusals: of a body that is too large, no JSON, or of another type. */
+/** Converts fastify's own refusals of a body that is too large, no JSON, or of another type. */
 export function fromFastify(thrown: unknown): unknown {
   if (!(thrown instanceof Error) || !('statusCode' in thrown) || typeof thrown.statusCode !== 'number' || thrown.statusCode >= 500)
     return thrown;

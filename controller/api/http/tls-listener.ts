@@ -60,7 +60,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   };
 }
 
-/** The URLs of a listener for others: from the configured names, or else this machine's addresses. */
+/** Returns the URLs of a listener for others: from the configured names, or else this machine's addresses. */
 export function advertised(listen: string, names: readonly string[], port: number): string[] {
   const { host } = parseListen(listen);
   const own = isUnspecified(host) ? addressesOf().filter((address) => !isLoopback(address)) : [host];
@@ -86,7 +86,7 @@ function credentialsOf({ authorities, clock, listen, names, random }: ListenerOp
   return { context, renewAt: renewalAt(issued, random.next()) };
 }
 
-/** The signing CA; until the store has named it, the oldest one here, which most machines know. */
+/** Returns the signing CA; until the store has named it, the oldest one here, which most machines know. */
 function issuerOf(authorities: CaDirectory): Authority {
   try {
     return authorities.signing();
@@ -97,13 +97,13 @@ function issuerOf(authorities: CaDirectory): Authority {
   }
 }
 
-/** The names and addresses that clients may use for a listener on this host. */
+/** Returns the names and addresses that clients may use for a listener on this host. */
 function ownNames(host: string): string[] {
   if (isIP(host) === 0 || !isUnspecified(host)) return isLoopback(host) ? [host, 'localhost'] : [host];
   return ['localhost', hostname().toLowerCase(), ...addressesOf()];
 }
 
-/** The addresses of this machine, without link-local ones of IPv6. */
+/** Returns the addresses of this machine, without link-local ones of IPv6. */
 export function addressesOf(): string[] {
   const all = Object.values(networkInterfaces()).flatMap((of) => of ?? []);
   return all.filter(({ scopeid }) => !scopeid).map(({ address }) => address);

@@ -31,7 +31,7 @@ const list = <T>(all: readonly T[], render: (one: T) => string): string =>
 const anchorOf = (tag: string): string => `group-${tag.toLowerCase().replaceAll(/\W+/g, '-')}`;
 const nameIn = (reference: string): string => reference.slice(reference.lastIndexOf('/') + 1);
 
-/** The type in words, and below it the fields of its objects. */
+/** Renders a type in words, and below it the fields of its objects. */
 function typeOf(schema: ApiSchema, note = ''): string {
   const { $ref, additionalProperties: values, anyOf, enum: choices, items, maximum, minimum, properties = {}, required = [] } = schema;
   if ($ref) return `<a href="#type-${nameIn($ref)}">${nameIn($ref)}</a>${note}`;

@@ -10,7 +10,7 @@ export function addDocumentRoutes(app: FastifyInstance): void {
   });
 }
 
-/** As buffers, which all responses share. */
+/** Builds the document and its page as buffers, which all responses share. */
 async function build(): Promise<{ json: Buffer; page: Buffer; policy: string }> {
   const [{ openApi }, { pagePolicy, renderPage }] = await Promise.all([import('./document.ts'), import('./page.ts')]);
   const document = openApi();

@@ -4,19 +4,19 @@ import { type BrowserSession, sessionKeyHeader, sessionKeyProtocol } from '#api/
 import { isLoopback } from '#model/core/address.ts';
 import { remoteOf } from '#platform/net/https-listener.ts';
 
-/** A header of the Caddy on this machine. A foreign page can't set one, and no permission depends on it. */
+/** Reads a header that the Caddy on this machine has set. A foreign page can't set one, and no permission depends on it. */
 function forwarded({ headers, raw: { socket } }: FastifyRequest, name: string): string | undefined {
   const isOwn = isLoopback(remoteOf(socket)) || socket.remoteAddress === socket.localAddress;
   return isOwn ? headers[name]?.toString().split(',').at(-1)?.trim() : undefined;
 }
 
-/** The client's address, for limits and the audit. */
+/** Returns the client's address, for limits and the audit. */
 export function addressOf(request: FastifyRequest): string {
   const address = forwarded(request, 'x-forwarded-for');
   return address !== undefined && /^[0-9a-f.:]{2,45}$/.test(address) ? address : remoteOf(request.raw.socket);
 }
 
-/** `https://HOST[:PORT]`, as the client states it. */
+/** Returns `https://HOST[:PORT]`, as the client states it. */
 export function originOf(request: FastifyRequest): string {
   return URL.parse(`https://${forwarded(request, 'x-forwarded-host') ?? request.host}`)?.origin ?? 'https://invalid';
 }

@@ -39,7 +39,7 @@ export interface Caller {
 interface Credential {
   type: 'bearer' | 'cookie' | 'certificate';
   id: string;
-  /** Undefined if it is not accepted now. Throws `store_*` if that is unknown. */
+  /** Returns the holder of the credential; undefined if it is not accepted now. Throws `store_*` if that is unknown. */
   holder(): Promise<Holder | undefined>;
 }
 
@@ -118,19 +118,19 @@ export class Callers {
     return new HttpError(401, 'api_denied', message, { next });
   }
 
-  /** The bearer token, else the session of a browser. */
+  /** Returns the bearer token, else the session of a browser. */
   secretOf(request: FastifyRequest): string | undefined {
     return bearerOf(request) ?? new SessionHalves(this.#options.clusterId).read(request);
   }
 
-  /** The caller of a request that has passed `admit`. */
+  /** Returns the caller of a request that has passed `admit`. */
   of(request: FastifyRequest): Caller {
     const caller = this.#admitted.get(request);
     if (!caller) throw new Error(`the route ${request.routeOptions.url} does not authenticate its callers`);
     return caller;
   }
 
-  /** Also ends the streams, so that their clients continue at another controller. */
+  /** Stops the checks and ends the streams, so that their clients continue at another controller. */
   close(): void {
     this.#checks.cancel();
     for (const { responses } of this.#open.values()) for (const response of responses.keys()) if (response.headersSent) response.destroy();
@@ -177,7 +177,7 @@ export class Callers {
   }
 }
 
-/** Other schemes are not ours: a browser adds Basic by itself. */
+/** Returns the bearer token. Other schemes are not ours: a browser adds Basic by itself. */
 function bearerOf({ headers }: FastifyRequest): string | undefined {
   return /^Bearer +(.*)$/i.exec(headers.authorization ?? '')?.[1];
 }

@@ -25,7 +25,7 @@ export class Computations {
     this.#worker = new ParserWorker(clock);
   }
 
-  /** `work` must be pure: it may be ended anywhere, and repeated. Throws `too_large`, and `aborted` if the person left during a long wait. */
+  /** Runs pure `work`, which may be ended anywhere and repeated. Throws `too_large`, and `aborted` if the user left during a long wait. */
   run<T>(person: string, signal: AbortSignal, work: () => T): Promise<T> {
     return this.#inTurn(`run ${person}`, signal, async () => runWithin(this.#longestMs, work));
   }

@@ -71,7 +71,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
   };
 }
 
-/** As the store itself: it names all people only to an admin. A person who is limited to stacks learns nothing about it. */
+/** Returns the user's inspector. Like the store, it names all users only to an admin. A user who is limited to stacks gets none. */
 function inspectorFor({ inspector }: ContextParts, person: Person): Pick<OpContext, 'inspector'> {
   if (!inspector || !hasRole(person, 'viewer')) return {};
   return { inspector: { ...inspector, ...(!hasRole(person, 'admin') && { people: () => Promise.resolve([]) }) } };

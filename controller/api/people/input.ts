@@ -9,12 +9,12 @@ import { byOperation } from './input-validator.ts';
 /** If this lacks an operation, run `make generate`. */
 const validators: Readonly<Record<OperationName, ValidateFunction>> = byOperation;
 
-/** A schema can't limit the depth of a record in the input, and operations walk it recursively. */
+/** Checks how deep a value is nested: a schema can't limit that for a record, and operations walk it recursively. */
 function isDeeperThan(levels: number, value: unknown): boolean {
   return typeof value === 'object' && value !== null && (levels === 0 || Object.values(value).some((one) => isDeeperThan(levels - 1, one)));
 }
 
-/** Throws `invalid_argument` for the first fault. */
+/** Checks the input of an operation. Throws `invalid_argument` for the first fault. */
 export function checkInput(name: OperationName, input: unknown): void {
   if (isDeeperThan(64, input)) throw new PhotonError('invalid_argument', 'is nested too deeply', { where: '$' });
   const validate = validators[name];

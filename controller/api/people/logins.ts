@@ -53,14 +53,14 @@ export async function startSession(
   return new SessionHalves(clusterId).give(reply, secret, credentialRules.session.lifetimeMs);
 }
 
-/** A field of the body. Throws `invalid_argument`. */
+/** Returns a field of the body. Throws `invalid_argument`. */
 export function textIn({ body }: FastifyRequest, field: string): string {
   const text = isObject(body) ? body[field] : undefined;
   if (typeof text === 'string') return text;
   throw new PhotonError('invalid_argument', 'is missing', { where: `$.${field}`, expected: 'a string' });
 }
 
-/** Undefined for an IP address. */
+/** Returns the host name of an origin; undefined for an IP address. */
 export function hostNameOf(origin: string): string | undefined {
   const { hostname } = new URL(origin);
   return hostname.startsWith('[') || isIP(hostname) !== 0 ? undefined : hostname;

@@ -43,7 +43,7 @@ class OidcLogins {
     this.#options = options;
   }
 
-  /** Only this page gets the verifier and the state, so no other one can finish the login, or be made to. A cookie would reach other ports. */
+  /** Begins a login. Only this page gets verifier and state, so no other can finish it, or be made to. A cookie would reach other ports. */
   async begin(request: FastifyRequest): Promise<OidcLogin> {
     this.#options.callers.countAttempt(request);
     const { config, library, scope } = await this.#provider();
@@ -97,7 +97,7 @@ class OidcLogins {
     return { token: secret, expires_at: record.expires_at };
   }
 
-  /** Some providers put groups into the ID token, others only into the user info. */
+  /** Returns the user of these tokens. Some providers put groups into the ID token, others only into the user info. */
   async #holder(request: FastifyRequest, { config, library, settings }: Provider, tokens: Tokens): Promise<Holder> {
     const { callers } = this.#options;
     const signed = tokens.claims();
@@ -110,7 +110,7 @@ class OidcLogins {
     return admitted;
   }
 
-  /** Throws `api_unreachable`, and `api_denied` if the provider refuses, or its answer is invalid. */
+  /** Calls the provider. Throws `api_unreachable`, and `api_denied` if the provider refuses, or its answer is invalid. */
   async #ask<T>(request: FastifyRequest, call: () => Promise<T>): Promise<T> {
     try {
       return await call();

@@ -107,7 +107,7 @@ async function sendLines(
   }
 }
 
-/** The result; null if the operation has none. */
+/** Runs an operation, and returns its result; null if it has none. */
 async function answer(
   name: OperationName,
   request: FastifyRequest,

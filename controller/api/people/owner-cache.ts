@@ -24,7 +24,7 @@ export class OwnerCache {
     this.facts = { clusterId: options.clusterId, owners: new Owners() };
   }
 
-  /** The result of a decision about records up to this revision, or by default about the present. Throws `store_*`. */
+  /** Makes a decision about records up to this revision, or by default about the present. Throws `store_*`. */
   async decide<T>(person: Person, decision: (facts: AccessFacts) => T, revision = Number.POSITIVE_INFINITY): Promise<T> {
     if (person.roles.every(({ stack }) => stack === undefined)) return decision(this.facts);
     if (this.#mirror?.state() !== 'live') await this.#open();

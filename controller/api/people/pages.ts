@@ -12,7 +12,7 @@ export interface PageQuery {
   cursor?: unknown;
 }
 
-/** Throws `invalid_argument` for a malformed query or a result that is no list, and `conflict` if the store no longer has the revision. */
+/** Reads one page. Throws `invalid_argument` for a malformed query or a result that is no list, and `conflict` if the revision is gone. */
 export async function readPage<C extends OpContext>(
   context: C,
   query: PageQuery,

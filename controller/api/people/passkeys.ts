@@ -133,7 +133,7 @@ function ownerOf({ callers }: LoginOptions, request: FastifyRequest): Holder {
   });
 }
 
-/** The time, 16 random bytes, and their signature. */
+/** Creates a challenge: the time, 16 random bytes, and their signature. */
 async function newChallenge(options: LoginOptions, purpose: string): Promise<Uint8Array<ArrayBuffer>> {
   const signed = randomBytes(22);
   signed.writeUIntBE(Math.floor(options.clock.now()), 0, 6);

@@ -37,7 +37,7 @@ export interface AgentAccess extends RootAccess, Pick<OpContext, 'clock'> {
 
 type Asker = Pick<Caller, 'person' | 'signal'>;
 
-/** Undefined if agents have no such path. `isFiltered`: the caller filters lists. */
+/** Returns the call of an agent's path; undefined if agents have no such path. `isFiltered`: the caller filters lists. */
 function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (path === usagePath) return { function: 'usage', isFiltered };
   if (path === systemPath || parseNetworkPath(path)) return { function: 'usage' };
@@ -61,7 +61,7 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   return gone === undefined ? undefined : { function: 'logs', isFiltered };
 }
 
-/** The certificate with which the controller makes this one request for the person. Throws `api_denied` and `not_found`. */
+/** Returns the certificate with which the controller makes this one request for the person. Throws `api_denied` and `not_found`. */
 async function identityFor(access: AgentAccess, { person, signal }: Asker, path: string, isFiltered = false): Promise<ClientIdentity> {
   const { clusterId, owners, relay, store } = access;
   const call = callOf(path, isFiltered);
@@ -74,7 +74,7 @@ async function identityFor(access: AgentAccess, { person, signal }: Asker, path:
   return relay.identityOf(person.name, signal);
 }
 
-/** Also for websockets: the listener passes their requests on like all others. */
+/** Adds the routes that relay requests to agents, also for websockets: the listener passes those on like all others. */
 export function addRelayRoutes(app: FastifyInstance, access: AgentAccess & { callers: Callers }): void {
   const { callers, relay } = access;
   for (const method of ['GET', 'DELETE'])

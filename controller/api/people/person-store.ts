@@ -21,7 +21,7 @@ export interface RootAccess extends Pick<OpContext, 'audit' | 'clusterId' | 'ins
   acts: FailureLimit;
 }
 
-/** By person below operator. All share the controller's chain of 100,000 records, and none may quickly push the others out of it. */
+/** Limits the acts of each user below operator. All share the controller's chain of 100,000 records, and none may push others out. */
 export function limitOfActs(clock: Clock): FailureLimit {
   return new FailureLimit({ clock, burst: 20_000, refillMs: 2000, maxAddresses: 4096 });
 }
@@ -171,7 +171,7 @@ class PersonStore implements StackView {
     );
   }
 
-  /** Whether no record below the prefix is hidden. Throws `store_denied` if all are, so that unknown is not taken for absent. */
+  /** Checks whether no record below the prefix is hidden. Throws `store_denied` if all are, so that unknown is not taken for absent. */
   #readsAll(prefix: string): boolean {
     const { clusterId, owners } = this.#root;
     if (isOfViewers(clusterId, prefix)) return roleIn(this.#person) !== undefined;

@@ -29,7 +29,7 @@ export class Questions {
     });
   }
 
-  /** The ports that a client offers in its header. */
+  /** Returns the ports that a client offers in its header. */
   portsOf(offered: unknown, { credential, signal }: Caller, send: (line: OperationLine) => Promise<void>): CallerPorts<unknown> {
     const ask: Ask = async (question, isValid) => {
       const id = this.#random.hex(8);

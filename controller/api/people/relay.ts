@@ -37,7 +37,7 @@ export class AgentRelay {
     for (const name of this.#identities.keys()) await this.#end(name);
   }
 
-  /** `identityFor` decides whether the person may ask an agent for a path. Throws only before the response begins. */
+  /** Relays a request to an agent, if `identityFor` allows its path. Throws only before the response begins. */
   async pass(
     { headers, method, url = '' }: IncomingMessage,
     response: ServerResponse,
@@ -66,7 +66,7 @@ export class AgentRelay {
     await pipeline(answer, response).catch(() => response.destroy());
   }
 
-  /** The certificate with which this controller asks agents for a person. It stays listed until some minutes after the last `signal`. */
+  /** Returns the certificate with which this controller asks agents for a user. It stays listed until minutes after the last `signal`. */
   identityOf(name: string, signal: AbortSignal): Promise<ClientIdentity> {
     const identity = this.#identities.get(name) ?? { made: registerClient({ ...this.#options, user: name }), uses: new Set() };
     if (!this.#identities.has(name)) identity.made.catch(() => this.#end(name));
@@ -93,7 +93,7 @@ export class AgentRelay {
   }
 }
 
-/** The headers with which a client requests another protocol, and a server grants it. No node gets the key of a session. */
+/** Returns the headers with which a client requests another protocol, and a server grants it. No node gets the key of a session. */
 function upgradeOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
   if (headers.upgrade === undefined) return {};
   const ofWebSocket = Object.entries(headers).filter(([name]) => name.startsWith('sec-websocket-'));

@@ -37,12 +37,12 @@ export class ResponseStream {
     return this.#hasBegun;
   }
 
-  /** Bytes that the client has not read yet. */
+  /** Returns the number of bytes that the client has not read yet. */
   get backlog(): number {
     return this.#reply.raw.writableLength;
   }
 
-  /** Never waits. Returns false if the caller should wait with `drained`. */
+  /** Writes without waiting. Returns false if the caller should wait with `drained`. */
   write(text: string): boolean {
     const { raw } = this.#reply;
     if (this.#isClosed) return true;
@@ -68,7 +68,7 @@ export class ResponseStream {
     });
   }
 
-  /** If nothing was written, the response is left to the caller. */
+  /** Ends the response. If nothing was written, the response is left to the caller. */
   end(): void {
     this.#keepAlive.cancel();
     if (this.#hasBegun) this.#reply.raw.end();

@@ -20,7 +20,7 @@ export interface Server {
   port: number;
 }
 
-/** An answer as one line: its code, then its addresses. */
+/** Formats an answer as one line: its code, then its addresses. */
 export function summary(packet: Buffer): string {
   const { rcode, answers = [], flag_tc: isCut } = decode(packet) as DecodedPacket & { rcode: string };
   return [rcode, ...(isCut ? ['truncated'] : []), ...answers.flatMap((one) => (one.type === 'A' ? `A ${one.data}` : one.type))].join(' ');
@@ -54,7 +54,7 @@ export class Client {
     return new Promise((resolve) => this.#socket.send(packet, this.#server.port, this.#server.address, () => resolve()));
   }
 
-  /** The next answer, or undefined if none arrives in time. */
+  /** Sends a packet, and returns the next answer; undefined if none arrives in time. */
   async ask(packet: Buffer, withinMs?: number): Promise<Buffer | undefined> {
     const answered = once(this.#socket, 'message', { signal: AbortSignal.timeout(withinMs ?? 10_000) });
     await this.send(packet);
@@ -69,7 +69,7 @@ export class Client {
   }
 }
 
-/** One query from an address: `NOERROR A 127.211.0.5`. */
+/** Sends one query from an address, and returns a line such as `NOERROR A 127.211.0.5`. */
 export async function lookUp(server: Server, from: string, name: string, type: RecordType = 'A', withinMs?: number): Promise<string> {
   const client = await Client.open(server, from);
   const answer = await client.ask(queryFor(name, type), withinMs);
@@ -77,7 +77,7 @@ export async function lookUp(server: Server, from: string, name: string, type: R
   return answer ? summary(answer) : 'no answer';
 }
 
-/** The answers to messages that are sent over one TCP connection, until the server closes it or all have arrived. */
+/** Returns the answers to messages that are sent over one TCP connection, until the server closes it or all have arrived. */
 export async function askOverTcp({ address: host, port }: Server, localAddress: string, packets: readonly Buffer[]): Promise<Buffer[]> {
   const socket = connect({ host, port, localAddress });
   socket.on('error', () => undefined);
@@ -98,12 +98,12 @@ export async function askOverTcp({ address: host, port }: Server, localAddress: 
 /** Undefined: no answer. */
 export type Reply = (query: DecodedPacket, packet: Buffer, isLong: boolean) => Buffer | readonly Buffer[] | undefined;
 
-/** An answer with these records. Without the flag for recursion, glibc ignores an answer that has no records, even a truncated one. */
+/** Encodes an answer with these records. Without the flag for recursion, glibc ignores one without records, even if truncated. */
 export function replyTo({ id, questions }: DecodedPacket, answers: Answer[], flags = 0): Buffer {
   return encode({ type: 'response', id, flags: flags | RECURSION_AVAILABLE, questions, answers });
 }
 
-/** A resolver over UDP and TCP. */
+/** Starts a resolver over UDP and TCP. */
 export async function startResolver(address: string, port: number, reply: Reply): Promise<{ close(): void }> {
   const datagrams = createSocket('udp4');
   const repliesTo = (packet: Buffer, isLong: boolean): readonly Buffer[] => {
@@ -126,7 +126,7 @@ export async function startResolver(address: string, port: number, reply: Reply)
   return { close: () => void (datagrams.close(), server.close()) };
 }
 
-/** The sidecar passes on queries with damaged additional records. */
+/** Decodes a packet, if possible: the sidecar passes on queries with damaged additional records. */
 function decoded(packet: Buffer): DecodedPacket | undefined {
   try {
     return decode(packet);

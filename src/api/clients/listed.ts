@@ -31,7 +31,7 @@ export class ListedClients {
     this.#options = options;
   }
 
-  /** Undefined if the certificate is not accepted. Throws store_* if that is unknown. */
+  /** Returns the record of a certificate; undefined if it is not accepted. Throws store_* if that is unknown. */
   async find(fingerprint: string): Promise<ClientCertificate | undefined> {
     const { clock } = this.#options;
     let known = this.#known.get(fingerprint);

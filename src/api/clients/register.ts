@@ -27,7 +27,7 @@ const retryMs = 1000;
 /** Longer than any run, also of a controller: the lease ends it. */
 const lifetimeMs = 3650 * 86_400_000;
 
-/** Throws `store_denied` if this client of the store may not register certificates. */
+/** Creates and lists a certificate. Throws `store_denied` if this client of the store may not register certificates. */
 export async function registerClient(options: ClientOptions): Promise<ClientIdentity> {
   const { clock, clusterId, role = 'operator', store, user } = options;
   const { privateKey, privateKeyPem } = generateKey();

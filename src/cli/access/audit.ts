@@ -54,7 +54,7 @@ async function verify(context: Context): Promise<number> {
   return result.intact ? exitCodes.done : exitCodes.failed;
 }
 
-/** The name of a record as `audit list -o wide` prints it. */
+/** Returns the name of a record as `audit list -o wide` prints it. */
 function placeOf({ writer, first, last = 0 }: AuditFault): string {
   if (first === undefined) return writer;
   const spelled = (number: number): string => String(number).padStart(10, '0');

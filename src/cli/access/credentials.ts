@@ -83,7 +83,7 @@ async function dashboard(context: Context, env: Environment): Promise<void> {
   });
 }
 
-/** Other users can read the arguments of a process, so the browser gets a private file that leads to the link. */
+/** Opens a link in the browser through a private file, because other users can read the arguments of a process. */
 async function openInBrowser(url: string, env: Environment): Promise<void> {
   if (!/^https:\/\/[\w.:[\]-]+\/login#\w+$/.test(url)) return;
   const directory = stateDirectory(env);
@@ -96,7 +96,7 @@ async function openInBrowser(url: string, env: Environment): Promise<void> {
     .unref();
 }
 
-/** For the end of `install` and `dev`, which succeed without a link too. `mayPrint`: false if a log would keep it. */
+/** Returns a login link or a hint, for `install` and `dev`, which succeed without one. `mayPrint`: false if a log would keep it. */
 export async function linkToPrint(mayPrint: boolean, create: () => Promise<{ url: string }>): Promise<string> {
   const link = mayPrint ? await create().catch(() => undefined) : undefined;
   return link?.url ?? 'to get a link, run photoncloud-ctl dashboard';

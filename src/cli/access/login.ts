@@ -16,7 +16,7 @@ import type { GlobalFlags } from '#cli/core/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 
-/** `ran` gets the exit code. */
+/** Adds the commands for logins. `ran` gets the exit code. */
 export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginHost, ran: (code: number) => void): void {
   const { env, terminal } = host;
   program

@@ -28,7 +28,7 @@ export class Answers {
     this.#channels = channels;
   }
 
-  /** Never rejects. */
+  /** Answers a question with a value or an error. Never rejects. */
   async answer(question: Question, signal: AbortSignal): Promise<Answer> {
     try {
       return { value: (await this.#valueOf(question, signal)) ?? null };
@@ -104,14 +104,14 @@ export class Answers {
   }
 }
 
-/** The bundle has entries for absolute mounts too, such as `/`. They mean the node's files. */
+/** Returns the paths of the relative mounts. The bundle has absolute ones too, such as `/`, which mean the node's files. */
 async function relativeMounts({ bundle, stack }: Asked['input']): Promise<string[]> {
   if (!bundle || stack === undefined) return [];
   const [{ composeInputOf }, { convertCompose }] = await Promise.all([import('#compose/bundle.ts'), import('#compose/convert.ts')]);
   return convertCompose({ ...composeInputOf(bundle), stack }).relative.map(({ path }) => path);
 }
 
-/** Each costs a round trip, so all but the last are full. */
+/** Splits the bytes into chunks. Each costs a round trip, so all but the last are full. */
 async function* inChunks(read: () => Promise<AsyncIterable<Uint8Array> | undefined>): AsyncGenerator<Buffer> {
   let rest = Buffer.alloc(0);
   for await (const bytes of (await read()) ?? []) {

@@ -147,7 +147,7 @@ export class ApiClient {
   }
 }
 
-/** Also a controller that is cut off from the store. */
+/** Checks whether an error means that no controller answered, or that it is cut off from the store. */
 function isUnanswered(thrown: unknown): thrown is PhotonError {
   return thrown instanceof NoAnswer || (thrown instanceof PhotonError && ['store_unreachable', 'store_timeout'].includes(thrown.code));
 }

@@ -89,7 +89,7 @@ export class Connection {
     throw first;
   }
 
-  /** The JSON of a small answer; undefined if it has none. Throws `NoAnswer`, and the controller's errors. */
+  /** Returns the JSON of a small answer; undefined if it has none. Throws `NoAnswer`, and the controller's errors. */
   async json<T>(server: Server, request: ApiRequest): Promise<T> {
     const response = await this.#open(server, request);
     try {
@@ -162,7 +162,7 @@ export function readText(file: string): string {
   }
 }
 
-/** The error that the operation has thrown. An internal one of the controller is none of this program. */
+/** Rebuilds the error that the operation has thrown. An internal one of the controller is none of this program. */
 export function errorOf({ advice: next, code, detail, expected, grant_needed: grant, path: where }: ApiError): PhotonError {
   if (grant) return Object.assign(new GrantNeeded(grant.requests as AccessRequest[], grant.may_grant), { message: detail, next });
   return new PhotonError(errorCodes.find((one) => one === code && one !== 'internal') ?? 'process_failed', detail, {

@@ -10,7 +10,7 @@ import * as operations from '#ops/access/credentials.ts';
 
 type Operation = (context: operations.CredentialsContext, input: never) => Promise<unknown>;
 
-/** `hasPassword`: the store knows the person by a password. */
+/** Returns the operations on credentials. `hasPassword`: the store knows the user by a password. */
 export function credentialOperations(context: OpContext, personOf: () => PersonOptions, hasPassword: boolean): Partial<Operations> {
   const run = (operation: Operation) => async (input: unknown) => {
     const holder = await holderOf(personOf(), hasPassword);
@@ -20,7 +20,7 @@ export function credentialOperations(context: OpContext, personOf: () => PersonO
   return Object.fromEntries(Object.entries(operations).map(([name, operation]) => [name, run(operation)]));
 }
 
-/** Without a record of the certificate, the role is the least that can write these records. A store that asks for nothing allows all. */
+/** Returns the user and role. An unlisted certificate gets the least role that can write these records; an open store allows all. */
 async function holderOf(person: PersonOptions, hasPassword: boolean): Promise<Holder> {
   const { certificate, user } = person;
   const [der] = certificate ? readCertificates(certificate.certPem) : [];

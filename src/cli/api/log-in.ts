@@ -47,7 +47,7 @@ export async function endSessionOf(login: Login, flags: GlobalFlags, { env, sign
   }
 }
 
-/** Undefined for a public CA. */
+/** Returns the controller's root once the user has confirmed it; undefined for a public CA. */
 async function confirmedCa(url: string, timeoutMs: number, { terminal }: LoginHost): Promise<string | undefined> {
   const { fingerprint, isPublic, rootPem } = await presentedRoot(url, timeoutMs);
   if (isPublic) return undefined;

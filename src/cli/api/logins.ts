@@ -37,7 +37,7 @@ function fileOf(env: Environment, name: string): string {
   });
 }
 
-/** Undefined if there is none. Throws `invalid_argument` for an invalid name, and `invalid_config` for a damaged file. */
+/** Reads a login; undefined if there is none. Throws `invalid_argument` for an invalid name, and `invalid_config` for a damaged file. */
 export async function findLogin(env: Environment, name: string): Promise<SavedLogin | undefined> {
   const where = fileOf(env, name);
   const text = await diskFiles.read(where);
@@ -48,7 +48,7 @@ export async function findLogin(env: Environment, name: string): Promise<SavedLo
   }
 }
 
-/** Throws as `findLogin`, and `invalid_argument` if there is none. */
+/** Reads a login. Throws as `findLogin`, and `invalid_argument` if there is none. */
 export async function readLogin(env: Environment, name: string): Promise<SavedLogin> {
   const login = await findLogin(env, name);
   if (login) return login;
@@ -67,7 +67,7 @@ export async function listContexts(env: Environment): Promise<string[]> {
   return (await diskFiles.list(directoryOf(env))).flatMap((file) => /^(\w.*)\.json$/.exec(file)?.[1] ?? []).sort();
 }
 
-/** A home directory that this user can't read has no context. */
+/** Returns the name of the current context. A home directory that this user can't read has none. */
 export async function currentContext(env: Environment): Promise<string> {
   return (await diskFiles.read(currentFile(env)).catch(() => undefined))?.trim() || direct;
 }
@@ -76,7 +76,7 @@ export function useContext(env: Environment, name: string): Promise<void> {
   return diskFiles.write(currentFile(env), `${name}\n`, 0o600);
 }
 
-/** Undefined for direct access. Flags override the environment, which overrides the current context. */
+/** Returns the API to use; undefined for direct access. Flags override the environment, which overrides the current context. */
 export async function chooseApi(flags: GlobalFlags, env: Environment): Promise<{ context: string } | { url: string } | undefined> {
   const named = (context: string) => (context === direct ? undefined : { context });
   if (flags.context !== undefined) return named(flags.context);

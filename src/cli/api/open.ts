@@ -15,14 +15,14 @@ import { findLogin, type Login, readLogin, type SavedLogin, saveLogin } from './
 
 type Host = Pick<Context, 'signal' | 'terminal'> & { env: Environment };
 
-/** The origin of an address. Throws `invalid_argument`, without the text: it may have a password. */
+/** Returns the origin of an address. Throws `invalid_argument`, without the text: it may have a password. */
 export function parseApiUrl(text: string): string {
   const url = URL.parse(text.includes('://') ? text : `https://${text}`);
   if (url?.protocol === 'https:' && url.href === `${url.origin}/`) return url.origin;
   throw new PhotonError('invalid_argument', 'the address of the API is not valid', { expected: 'https://HOST or https://HOST:PORT' });
 }
 
-/** The CA of a file or of a fingerprint; undefined if the person has named none. Throws as `findRoot`. */
+/** Returns the CA of a file or of a fingerprint; undefined if the person has named none. Throws as `findRoot`. */
 export async function namedCa(url: string, flags: GlobalFlags & { caFingerprint?: string }, env: Environment): Promise<string | undefined> {
   const file = flags.caFile ?? env['PHOTONCLOUD_CA_FILE'];
   const fingerprint = flags.caFingerprint ?? env['PHOTONCLOUD_CA_FINGERPRINT'];
@@ -32,7 +32,7 @@ export async function namedCa(url: string, flags: GlobalFlags & { caFingerprint?
   throw new PhotonError('invalid_argument', 'the fingerprint of the CA is not valid', { expected: 'sha256: and 64 hexadecimal digits' });
 }
 
-/** Throws `invalid_argument`, without the text. */
+/** Parses a token. Throws `invalid_argument`, without the text. */
 export function parseToken(text: string): { token: string } {
   if (/^[!-~]{1,4096}$/.test(text.trim())) return { token: text.trim() };
   throw new PhotonError('invalid_argument', 'the token is empty or not valid', {
@@ -51,7 +51,7 @@ export async function completeLogin(connection: Connection, login: Login & Parti
   return { ...login, cluster_id, controllers, roots_pem, ...(isOwn && { ca_pem: roots_pem }) };
 }
 
-/** The caller must call `close`. */
+/** Opens the context of a login or a URL. The caller must call `close`. */
 export async function openApi(
   chosen: { context: string } | { url: string },
   flags: GlobalFlags,
@@ -95,7 +95,7 @@ function explainMissingCa({ ca_pem: ca, url }: Login, thrown: unknown): never {
   });
 }
 
-/** Not after a logout or another login meanwhile. */
+/** Saves a changed login, except after a logout or another login meanwhile. */
 async function update(env: Environment, name: string, before: SavedLogin, after: SavedLogin): Promise<void> {
   if (!sameJson(before, after) && sameJson(await findLogin(env, name), before)) await saveLogin(env, name, after);
 }

@@ -142,7 +142,6 @@ const waitRebooted: Resume<'waitRebooted'> = (input, { clock }) => {
   };
 };
 
-/** The controller deletes the job. */
 const runOnce = () => ({ interrupted: () => undefined });
 
 /** An operation without a row runs `once`. */

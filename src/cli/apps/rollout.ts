@@ -85,7 +85,7 @@ async function undo(context: Context, service: string, flags: GrantFlags, toRevi
   return finishChanges(context, result, describeUndone, waitMs);
 }
 
-/** The text after the name of the service. */
+/** Returns the text after the name of the service. */
 export function describeUndone({ changed, differences, grant, id, resumed, secrets, target }: Undone): string {
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
   if (!changed) return `is at ${about} already`;

@@ -32,7 +32,7 @@ export interface Generation {
   rootKey: string | undefined;
 }
 
-/** A generation that is newer than all in the store: the latest of the CA directory, or a new one. */
+/** Returns a generation that is newer than all in the store: the latest of the CA directory, or a new one. */
 export async function nextGeneration(
   { clusterId, clock }: Context,
   { caDir, rootOut, passphrase }: CaOptions,
@@ -72,7 +72,7 @@ export async function recordGeneration<T>(
 
 const isUnsure = (thrown: unknown): boolean => thrown instanceof PhotonError && thrown.class === 'retryable';
 
-/** As `recordGeneration`, with the first master key. A cluster that has lost only its CA keeps the one that it has. */
+/** Records a generation and the first master key. A cluster that has lost only its CA keeps the master key that it has. */
 export function recordFirstKeys<T>(
   { clusterId, store }: DirectContext,
   { caDir, passphrase }: CaOptions,

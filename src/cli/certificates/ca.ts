@@ -70,7 +70,7 @@ function printRotation({ clock, terminal }: Context, { signing, signing_since: s
   else terminal.out(`waits for:\n${waits.map(({ message }) => `  ${visible(message)}\n`).join('')}`);
 }
 
-/** A generation as part of a result. */
+/** Returns a generation as part of a result. */
 export function generationFields({ authorities, dir, rootKey }: Generation): Record<string, string> {
   return {
     ca_id: authorities.issuing.caId,

@@ -99,7 +99,7 @@ export async function verify(context: Context, file: string, rootsFile: string |
   return result.accepted ? exitCodes.done : exitCodes.failed;
 }
 
-/** Not an operation: a client of the API has the roots already. The store has only their fingerprints. */
+/** Prints the trusted roots. It is no operation: a client of the API has the roots already, and the store has only their fingerprints. */
 export async function root(context: Context): Promise<void> {
   const recordsOf = async <T>(kind: string): Promise<T[]> =>
     (await context.ops.listRecords({ kind })).flatMap(({ record, valid }) => (valid ? [record as T] : []));

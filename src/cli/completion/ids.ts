@@ -64,7 +64,7 @@ async function ask({ ops }: Context, records: Records): Promise<string[]> {
   return (await ops.listRecords({ kind: records })).map(({ id }) => id);
 }
 
-/** Only keys, if they are enough. */
+/** Reads the ids of records, from their keys alone if those are enough. */
 async function read(store: StoreContext['store'], clusterId: string, records: Records): Promise<string[]> {
   const isWhole = records === 'job' || records === 'stack';
   const kind = isWhole ? 'service' : records;
@@ -77,7 +77,7 @@ async function read(store: StoreContext['store'], clusterId: string, records: Re
   return ids.flatMap(([scope = '', name = '']) => (isServiceSecret({ scope, name }) ? secretName({ scope, name }) : []));
 }
 
-/** The lines of the file if it is new enough, else those that `load` returns. After a failure, the old ones count as new. */
+/** Returns the lines of the file if it is new enough, else those that `load` returns. After a failure, the old ones count as new. */
 async function cached(file: string, load: () => Promise<string[]>): Promise<string[]> {
   const written = statSync(file, { throwIfNoEntry: false })?.mtimeMs;
   const old = written === undefined ? [] : readFileSync(file, 'utf8').split('\n').filter(Boolean);

@@ -52,7 +52,7 @@ const references: Readonly<Record<string, Reference>> = {
 
 const paths: Readonly<Record<string, 'files' | 'directories'>> = { file: 'files', path: 'files', dir: 'directories' };
 
-/** `line`: the words after the program's name; the last one is incomplete. Afterwards, the program has the options of the line. */
+/** Returns what can continue `line`: the words after the program's name, the last one incomplete. Sets the line's options on `program`. */
 export function continuationOf(program: Command, line: readonly string[]): Continuation {
   const before = line.slice(0, -1);
   const word = (line.at(-1) ?? '').replace(/^["']/, '');
@@ -106,7 +106,7 @@ function optionOf(command: Command, name: string): Option | undefined {
 
 const takesValue = (option: Option): boolean => option.required || option.optional;
 
-/** The name of an option's value: `file` for `-f, --file <file>`. */
+/** Returns the name of an option's value: `file` for `-f, --file <file>`. */
 const nameOf = ({ flags }: Option): string => /[<[](\w+)/.exec(flags)?.[1] ?? '';
 
 function optionsOf(command: Command): Word[] {

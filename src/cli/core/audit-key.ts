@@ -7,7 +7,7 @@ import type { AuditChain, AuditChainOptions } from '#store/audit/chain.ts';
 import type { Environment } from './options.ts';
 import { stateDirectory } from '#platform/user-directories.ts';
 
-/** The file with the operator's audit key for a cluster. */
+/** Returns the file with the operator's audit key for a cluster. */
 export function auditKeyFile(env: Environment, clusterId: string): string {
   return join(stateDirectory(env), `audit-${clusterId}.key`);
 }

@@ -27,25 +27,25 @@ export type StoreAction = <A extends unknown[]>(
   run: (context: StoreContext, ...given: A) => Promise<number | void>,
 ) => (...given: A) => Promise<void>;
 
-/** An argument with the id of one record, such as `web` or `service/web`. */
+/** Returns an argument with the id of one record, such as `web` or `service/web`. */
 export function idArgument<Usage extends string>(kind: Kind, usage: Usage) {
   return new Argument(usage).argParser((text) => idOf(kind, text));
 }
 
-/** As `action`, for a command whose first argument is a service: completes a short name. */
+/** Wraps `action` for a command whose first argument is a service, to complete a short name. */
 export function onService(action: Action) {
   return <A extends unknown[]>(run: (context: Context, service: string, ...given: A) => Promise<number | void>) =>
     action(async (context, name: string, ...given: A) => run(context, await context.ops.completeName({ name }), ...given));
 }
 
-/** `--wait [timeout]`; its value is in milliseconds. */
+/** Returns the option `--wait [timeout]`; its value is in milliseconds. */
 export function waitFlag() {
   return new Option('--wait [timeout]', `wait until the change is complete, at most ${defaultWait} by default`)
     .preset(defaultWait)
     .argParser((text) => parseDuration(text, '--wait'));
 }
 
-/** An option with a duration and a default, such as `1h`; its value is in milliseconds. */
+/** Returns an option with a duration and a default, such as `1h`; its value is in milliseconds. */
 export function durationFlag<Usage extends string>(usage: Usage, description: string, byDefault: string) {
   const parse = (text: string): number => parseDuration(text, usage.split(' ')[0] ?? usage);
   return new Option(usage, description).argParser(parse).default(parse(byDefault), JSON.stringify(byDefault));

@@ -8,10 +8,7 @@ import type { StoreIdentity, StoreOptions } from '#store/options.ts';
 
 const makeFiles = 'to create them, run photoncloud-ctl store credentials on a machine with the CA directory';
 
-/**
- * If wrong options caused the refusal, returns an error that names them; returns other errors unchanged. `clusterId`: the requested
- * cluster.
- */
+/** Returns an error that names the wrong options, if they caused the refusal, and else `thrown`. `clusterId`: the requested cluster. */
 export async function explainRefusal(thrown: unknown, connection: StoreOptions, clusterId?: string): Promise<unknown> {
   if (!(thrown instanceof PhotonError)) return thrown;
   if (thrown.code === 'store_unreachable') return (await wrongHandshake(connection)) ?? thrown;

@@ -77,7 +77,7 @@ export function timeoutOf(flags: GlobalFlags, env: Environment): number {
   return parseDuration(flags.timeout ?? env['PHOTONCLOUD_TIMEOUT'] ?? '10s', '--timeout');
 }
 
-/** The cluster id. Has no default, because a write to the wrong cluster is worse than an error. */
+/** Returns the cluster id. It has no default, because a write to the wrong cluster is worse than an error. */
 export function clusterOf(settings: Settings): string {
   if (settings.cluster_id !== undefined) return settings.cluster_id;
   throw new PhotonError('invalid_argument', 'the cluster id is missing', {
@@ -85,7 +85,7 @@ export function clusterOf(settings: Settings): string {
   });
 }
 
-/** A file that the operator names must exist. Otherwise uses the first default file that exists. */
+/** Returns the file that the operator names, which must exist, or else the first default file that exists. */
 function configFile(flags: GlobalFlags, env: Environment): string | undefined {
   const named = flags.config ?? env['PHOTONCLOUD_CONFIG'];
   if (named) return named;
@@ -105,7 +105,7 @@ export function ownConfigFile(env: Environment): string {
   return join(env['XDG_CONFIG_HOME'] || join(env['HOME'] || homedir(), '.config'), 'photoncloud/config.toml');
 }
 
-/** The current configuration file, or the default path if there is none. */
+/** Returns the current configuration file, or the default path if there is none. */
 export function configFileFor(flags: GlobalFlags, env: Environment): string {
   return configFile(flags, env) ?? ownConfigFile(env);
 }

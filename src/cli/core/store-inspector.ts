@@ -3,7 +3,7 @@ import type { StoreInspector } from '#ops/core/context.ts';
 import type { StoreAccess } from '#store/etcd/access.ts';
 import type { StoreOptions } from '#store/options.ts';
 
-/** Each call opens a connection of its own, and closes it. */
+/** Creates an inspector. Each of its calls opens a connection of its own, and closes it. */
 export function storeInspector(clusterId: string, connection: StoreOptions): StoreInspector {
   const withAccess = async <T>(read: (access: StoreAccess) => Promise<T>): Promise<T> => {
     // Loaded on demand, because the etcd client is most of ctl's code.

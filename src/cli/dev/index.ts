@@ -72,19 +72,19 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
   }
 }
 
-/** Each directory has a cluster of its own, so that two on one Docker engine do not take each other's containers for theirs. */
+/** Returns the cluster id of a directory. Each has its own, so that two on one Docker engine keep their containers apart. */
 async function clusterIn(config: string, dir: string): Promise<string> {
   const { cluster } = existsSync(config) ? await readTable(config) : {};
   return (cluster as { cluster_id?: string } | undefined)?.cluster_id ?? `dev-${sha256Hex(dir).slice(0, 6)}`;
 }
 
-/** Environment variables take precedence over the configuration file, and may name another cluster. */
+/** Returns the shell line that unsets environment variables: they override the configuration file, and may name another cluster. */
 function unsetOthers(): string {
   const others = ['PHOTONCLOUD_ENDPOINTS', 'PHOTONCLOUD_CLUSTER'].filter((name) => process.env[name] !== undefined);
   return others.length > 0 ? `  unset ${others.join(' ')}\n` : '';
 }
 
-/** Global flags name another store or an output format: neither applies to dev. */
+/** Throws for global flags: they name another store or an output format, and neither applies to dev. */
 function refuseFlags(flags: GlobalFlags): void {
   const [given] = Object.keys(flags);
   if (given === undefined) return;
@@ -110,7 +110,7 @@ async function takeOver(dir: string, machine: Machine): Promise<number> {
   }
 }
 
-/** If the cluster has moved to another store, a controller on the local store would act on outdated records. */
+/** Throws if the cluster has moved to another store: a controller on the local one would act on outdated records. */
 async function checkStore(file: string, own: string): Promise<void> {
   const { endpoints = [] } = ((await readTable(file))['cluster'] ?? {}) as { endpoints?: string[] };
   if (endpoints.join() === own) return;
@@ -175,7 +175,7 @@ async function driversIn(agentConfig: string): Promise<string> {
   return `with the process driver and Docker${names}`;
 }
 
-/** The addresses at which Caddy serves the routes of services. */
+/** Returns the addresses at which Caddy serves the routes of services. */
 async function routesIn(agentConfig: string): Promise<string> {
   const { mode, listen = [] } = ((await readTable(agentConfig))['caddy'] ?? {}) as { mode?: string; listen?: string[] };
   return mode === 'managed'

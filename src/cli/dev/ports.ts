@@ -71,7 +71,7 @@ async function reserveBlock(before: Range | undefined): Promise<{ first: number;
   });
 }
 
-/** Only the cluster with the first block gets the usual ports: two clusters that start at once would both find them free. */
+/** Chooses the programs' ports. Only the first block gets the usual ones: two clusters that start at once would both find them free. */
 async function choosePorts(first: number): Promise<ProgramPorts> {
   const ports = { ...usualPorts };
   const isFirst = first === portRangeOf({}).from;
@@ -84,7 +84,6 @@ async function choosePorts(first: number): Promise<ProgramPorts> {
   return ports;
 }
 
-/** The parsed file; undefined if it can't be read, because the saved ports are optional. */
 async function readJson<T>(file: string): Promise<T | undefined> {
   try {
     return JSON.parse(await readFile(file, 'utf8')) as T;

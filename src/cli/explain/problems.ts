@@ -28,7 +28,7 @@ export function addProblemsCommand(program: Command, action: Action): void {
     );
 }
 
-/** Two indented lines: the cause, and the advice. */
+/** Formats a problem as two indented lines: the cause, and the advice. */
 export function problemText({ advice, message, reason, severity, subject }: ClusterProblem, colour: boolean): string {
   return `  ${visible(subject)}: ${paint(reason, tones[severity], colour)}: ${visible(message)}\n    do: ${visible(advice)}\n`;
 }

@@ -29,7 +29,7 @@ async function status(context: Context): Promise<number> {
   return result.meta === 'missing' ? exitCodes.failed : exitCodes.done;
 }
 
-/** Names the programs only during an upgrade. */
+/** Formats the versions and the format. Names the programs only during an upgrade. */
 function versionsText({ format, versions }: ClusterStatus): string {
   const names = (programs: string[]): string =>
     programs.length > 3 ? `${programs.slice(0, 2).join(', ')} and ${programs.length - 2} more` : programs.join(', ');

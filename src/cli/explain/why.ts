@@ -77,7 +77,7 @@ function stepText({ action, when }: Step, nowMs: number): string {
   return `${whenText(when, nowMs)}: ${action}`;
 }
 
-/** `in 12s` for a timestamp; other texts are returned unchanged. */
+/** Formats a timestamp as `in 12s`, and returns other texts unchanged. */
 function whenText(when: string, nowMs: number): string {
   const at = parseTimestamp(when);
   if (at === undefined) return when;

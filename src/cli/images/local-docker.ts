@@ -112,7 +112,7 @@ export class LocalDocker {
     });
   }
 
-  /** `task` completes `could not …`. */
+  /** Returns the output of a child, or throws "could not `task`". */
   async #output(task: string, child: ChildProcessWithoutNullStreams, next?: string): Promise<string> {
     const [code, output, problem] = await Promise.all([this.#ended(child), buffer(child.stdout), buffer(child.stderr)]);
     if (code === 0) return output.toString('utf8');
@@ -122,7 +122,7 @@ export class LocalDocker {
   }
 }
 
-/** The path of a layer's plain archive. Docker saves compressed layers if it keeps them in containerd. */
+/** Returns the path of a layer's plain archive. Docker saves compressed layers if it keeps them in containerd. */
 async function uncompressed(path: string): Promise<string> {
   const decompress = decompressors.get((await buffer(createReadStream(path, { end: 2 }))).toString('hex'));
   if (!decompress) return path;

@@ -62,7 +62,7 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Host
   addMachineCommands(program, host, action);
 }
 
-/** `install` always uses the cluster of this machine. */
+/** Throws for flags that name a connection: `install` always uses the cluster of this machine. */
 function refuseConnectionFlags(program: Command<[], GlobalFlags>): void {
   const { cluster: _cluster, output: _output, timeout: _timeout, ...others } = program.opts();
   const flag = program.options.find((option) => option.attributeName() in others)?.long;

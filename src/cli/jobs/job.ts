@@ -49,7 +49,7 @@ export function addJobCommands(program: Command, action: Action): void {
 /** Exit codes for runs that end without the exit code of a task, as timeout(1) and the shell use them. */
 const runExitCodes = { deadline: 124, unknown: 125, stopped: 130 } as const;
 
-/** 0 if every task succeeded, else the exit code of the task that finally failed, or one of `runExitCodes`. */
+/** Returns 0 if every task succeeded, else the exit code of the task that finally failed, or one of `runExitCodes`. */
 export function exitCodeOfRun(run: JobRun): number {
   if (run.state === 'succeeded') return 0;
   if (run.ending === 'deadline') return runExitCodes.deadline;

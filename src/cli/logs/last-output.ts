@@ -33,7 +33,7 @@ export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs
   return code;
 }
 
-/** Of these instances, if their nodes answer, on stdout. */
+/** Prints the last output of these instances on stdout, if their nodes answer. */
 export async function printLastOutput(context: Context, placed: readonly PlacedInstance[]): Promise<void> {
   // The API refuses the other fields of a record.
   const instances = placed.map(({ instance_id, node_id, service }) => ({ service, instance_id, node_id }));

@@ -39,7 +39,7 @@ async function add(context: Context, name: string): Promise<void> {
   });
 }
 
-/** For wg-quick and WireGuard's apps. */
+/** Returns the configuration for wg-quick and WireGuard's apps. */
 function configurationOf({ address, range, via }: AddedDevice, privateKey: string): string {
   return `[Interface]
 PrivateKey = ${privateKey}

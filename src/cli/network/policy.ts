@@ -62,7 +62,7 @@ function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
   ];
 }
 
-/** In each format, stdout has only documents, so that `apply` accepts it. */
+/** Prints the suggested policies. In each format, stdout has only documents, so that `apply` accepts it. */
 async function suggest(context: Context): Promise<void> {
   const { terminal } = context;
   const { policies, all_allowed: allAllowed, warnings } = await context.ops.suggestMissingPolicies();

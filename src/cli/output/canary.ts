@@ -4,7 +4,7 @@ import type { CanaryCalls } from '#ops/explain/canary.ts';
 import { describeCalls } from '#plan/explain/usage/calls.ts';
 import type { Context } from '#cli/core/context.ts';
 
-/** Never rejects: the rest of the answer is useful without the figures. */
+/** Reads the error rates. Never rejects: the rest of the answer is useful without the figures. */
 export async function readCanaryCalls({ ops }: Context, service: string): Promise<{ calls?: CanaryCalls; lines: string[] }> {
   try {
     const calls = await ops.compareCanary({ service });

@@ -82,19 +82,19 @@ export function stateCell(text: string): Cell {
   return tone ? { text, tone } : { text };
 }
 
-/** Time since a timestamp; empty if there is none. */
+/** Formats the time since a timestamp; empty if there is none. */
 export function ageOf(timestamp: string | undefined, nowMs: number): string {
   const at = timestamp === undefined ? undefined : parseTimestamp(timestamp);
   return at === undefined ? '' : age(nowMs - at);
 }
 
-/** Time until a timestamp. */
+/** Formats the time until a timestamp. */
 export function untilOf(timestamp: string, nowMs: number): Cell {
   const at = parseTimestamp(timestamp) ?? nowMs;
   return at <= nowMs ? { text: 'expired', tone: 'bad' } : { text: `in ${age(at - nowMs)}` };
 }
 
-/** The later heartbeat of the instance and its node: agents do not write unchanged instances again. */
+/** Returns the later heartbeat of the instance and its node: agents do not write unchanged instances again. */
 export function heartbeatOf(instance: t.ServiceInstance, node: t.Node | undefined): string | undefined {
   const own = parseTimestamp(instance.last_heartbeat ?? '') ?? Number.NEGATIVE_INFINITY;
   const nodes = parseTimestamp(node?.last_heartbeat ?? '') ?? Number.NEGATIVE_INFINITY;
@@ -112,7 +112,7 @@ export function readyCell(service: t.Service, status: t.ServiceStatus | undefine
   return { text: `${status.ready}/${status.desired}`, tone: status.ready + (status.completed ?? 0) >= status.desired ? 'good' : 'warn' };
 }
 
-/** The most urgent problem of a service, else the state of its rollout. */
+/** Returns the most urgent problem of a service, else the state of its rollout. */
 export function statusText(status: t.ServiceStatus | undefined, failedRun?: t.JobRun): Cell {
   if (!status) return { text: 'waiting for a controller', tone: 'warn' };
   const [condition] = status.conditions;
@@ -126,18 +126,17 @@ export function statusText(status: t.ServiceStatus | undefined, failedRun?: t.Jo
   return { text: status.completed ? `${status.completed} completed` : 'ok', tone: 'good' };
 }
 
-/** One change after another: `$.replicas: 3 → 5`. */
+/** Formats one change after another: `$.replicas: 3 → 5`. */
 function changesText({ changes = [], more_changes: more }: t.AuditRecord): string {
   const texts = changes.map(({ path, before = 'none', after = 'none' }) => `${path}: ${before} → ${after}`);
   return [...texts, ...(more === undefined ? [] : [`${more} more`])].join('; ');
 }
 
-/** The program that a service runs: its image, or the command line of a process. */
+/** Returns the program that a service runs: its image, or the command line of a process. */
 export function programOf(run: t.Run | undefined): string {
   return run?.image ?? run?.unit ?? cut((run?.command ?? []).join(' '), 40);
 }
 
-/** The main port, then the extra ones: `http:8080,tcp:9443`. */
 function accessCell(policy: t.MTLSPolicy): Cell {
   const access = statedAccessOf(policy);
   return { text: access ?? '', ...(access && { tone: access === 'allow' ? 'good' : 'bad' }) };
@@ -527,7 +526,7 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
 /** What a table needs of a record. */
 export type TableRecord = Pick<ListedRecord, 'id' | 'valid' | 'lease'> & { record: object };
 
-/** Header and rows of a table. The row of an invalid record has its ids and its first problem. */
+/** Returns the header and rows of a table. The row of an invalid record has its ids and its first problem. */
 export function tableOf(kind: Kind, records: readonly TableRecord[], view: View, wide: boolean): { header: string[]; rows: Cell[][] } {
   const shown = (columns[kind] as Column<AnyRecord>[]).filter((column) => wide || !column.wide);
   return { header: shown.map(({ name }) => name), rows: records.map((one) => rowOf(kind, one, shown, view)) };

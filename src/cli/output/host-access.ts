@@ -9,12 +9,12 @@ import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/grant
 import type { Context } from '#cli/core/context.ts';
 import type { Terminal } from '#platform/terminal.ts';
 
-/** `--allow-host-access`. */
+/** Returns the option `--allow-host-access`. */
 export function allowFlag() {
   return new Option('--allow-host-access', 'grant the access to machines that is listed, without a question').default(false);
 }
 
-/** `--later-revisions`. */
+/** Returns the option `--later-revisions`. */
 export function laterFlag() {
   return new Option('--later-revisions', 'let the grant hold for every later image and command, also those of deployers').default(false);
 }
@@ -48,19 +48,19 @@ function listsSpec(request: AccessRequest, isStored: boolean): boolean {
   return (isStored || request.is_stored === true) && !request.is_seen;
 }
 
-/** Each text stays on one line, so that it can't look like another field. */
+/** Formats a value as YAML. Each text stays on one line, so that it can't look like another field. */
 function yamlLines(value: unknown): string[] {
   return stringify(value, { lineWidth: 0, defaultStringType: 'QUOTE_DOUBLE', defaultKeyType: 'PLAIN', doubleQuotedAsJSON: true })
     .trimEnd()
     .split('\n');
 }
 
-/** Whether the operator answers yes; undefined without a terminal. */
+/** Asks a question, and returns whether the operator answers yes; undefined without a terminal. */
 export async function confirm({ ask }: Terminal, question: string): Promise<boolean | undefined> {
   return ask && /^y(es)?$/i.test((await ask(`${question} [y/N] `)).trim());
 }
 
-/** The request with the values of the variables that `printRequests` lists. */
+/** Returns the request with the values of the variables that `printRequests` lists. */
 async function withValues({ ops }: Context, request: AccessRequest, isStored = false): Promise<AccessRequest> {
   const { executes, stack } = request;
   if (!executes.run || !listsSpec(request, isStored)) return request;

@@ -22,7 +22,7 @@ export function printEvent<E>({ output, terminal }: Pick<StoreContext, 'output' 
   else print(event);
 }
 
-/** Whether stdout is for programs: it has only results, as JSON or YAML. */
+/** Checks whether stdout is for programs: it has only results, as JSON or YAML. */
 export function printsData({ output }: Pick<StoreContext, 'output'>): boolean {
   return output === 'json' || output === 'yaml';
 }

@@ -9,7 +9,7 @@ import { type Terminal, visible } from '#platform/terminal.ts';
 import { follow } from './result.ts';
 import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from './written.ts';
 
-/** People see only the changes of services and grants: policies follow from them. */
+/** Returns the changes that users see, those of services and grants: policies follow from them. */
 export function servicesIn(changes: readonly PlannedChange[]): PlannedChange[] {
   return changes.filter(({ kind }) => kind !== 'policy');
 }

@@ -17,7 +17,7 @@ const shownKinds: Partial<Record<Kind, Kind[]>> = {
   instance: ['node', 'service'],
 };
 
-/** The view that these records give; those of other kinds are ignored. */
+/** Returns the view that these records give; those of other kinds are ignored. */
 export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): View {
   const byId = <K extends Kind>(kind: K): Map<string, RecordByKind[K]> =>
     new Map(records.flatMap((one) => (one.kind === kind && one.valid ? [[one.id, recordOfDocument(kind, one.record)]] : [])));
@@ -46,7 +46,7 @@ export async function printRecords(context: Context, kind: Kind, records: readon
   else terminal.out(await renderRecords(context, kind, records, output === 'wide'));
 }
 
-/** As `printRecords`, for kinds whose documents have all that their table shows. */
+/** Prints a table as `printRecords` does, for kinds whose documents have all that it shows. */
 export function printDocuments(context: Context, kind: Kind, documents: readonly object[]): Promise<void> {
   const records = documents.map((record) => {
     const key = 'invalid' in record && 'problems' in record && 'key' in record ? String(record.key) : undefined;

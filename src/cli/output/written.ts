@@ -10,12 +10,12 @@ import { type Terminal, paint, type Tone, visible } from '#platform/terminal.ts'
 import { printRequests } from './host-access.ts';
 import { printResult } from './result.ts';
 
-/** `service/web`, or `cluster`. */
+/** Returns a name such as `service/web`, or `cluster`. */
 export function recordName({ kind, id }: Pick<Written, 'kind' | 'id'>): string {
   return id === '' ? kind : `${kind}/${id}`;
 }
 
-/** The exit code of several writes: a failure takes precedence over a conflict. */
+/** Returns the exit code of several writes: a failure takes precedence over a conflict. */
 export function exitCodeOf(records: readonly Written[]): number {
   const { error } = records.find(({ action }) => action === 'failed') ?? records.find(({ action }) => action === 'conflict') ?? {};
   return error ? new PhotonError(error.code, error.message).exitCode : exitCodes.done;

@@ -57,7 +57,7 @@ async function apply(context: Context, sources: readonly Source[], flags: GrantF
   return finishWrite(context, written, timeoutMs);
 }
 
-/** The exit code of writes. With `timeoutMs`, first waits until their services are ready. */
+/** Returns the exit code of writes. With `timeoutMs`, first waits until their services are ready. */
 export async function finishWrite(context: Context, written: readonly Written[], timeoutMs?: number): Promise<number> {
   const code = exitCodeOf(written);
   const targets = written.filter(({ kind }) => kind === 'service').map(targetOf);

@@ -23,7 +23,7 @@ export function addDeleteCommand(program: Command, action: Action): void {
     );
 }
 
-/** The exit code of a deletion. With `timeoutMs`, first waits until the instances of the deleted services are gone. */
+/** Returns the exit code of a deletion. With `timeoutMs`, first waits until the instances of the deleted services are gone. */
 export async function finishDeletion(context: Context, deleted: readonly Written[], timeoutMs?: number): Promise<number> {
   const code = exitCodeOf(deleted);
   const services = deleted.flatMap(({ id, kind }) => (kind === 'service' ? [id] : []));

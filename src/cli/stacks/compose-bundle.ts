@@ -25,7 +25,7 @@ export interface ComposeFlags {
 
 const usualNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 
-/** A file of this machine, with its content if that is small enough; undefined if nothing has this path. */
+/** Returns a file of this machine, with its content if that is small enough; undefined if nothing has this path. */
 export function readLocal(path: string): FoundFile | undefined {
   const found = statOf(path);
   if (found === 'unreadable') return { kind: 'other' };
@@ -35,7 +35,7 @@ export function readLocal(path: string): FoundFile | undefined {
   return { kind: 'file', ...permissions, ...(found.size <= largestSecretBytes && contentOf(path)) };
 }
 
-/** Undefined if nothing has this path. Mounted directories of other users need not be readable here. */
+/** Returns the status of a path; undefined if it is missing. Mounted directories of other users need not be readable here. */
 function statOf(path: string): Stats | 'unreadable' | undefined {
   try {
     return statSync(path, { throwIfNoEntry: false });
@@ -44,7 +44,7 @@ function statOf(path: string): Stats | 'unreadable' | undefined {
   }
 }
 
-/** Undefined if this user may not read the file. */
+/** Reads a file; undefined if this user may not read it. */
 function contentOf(path: string): Pick<FoundFile, 'base64' | 'text'> | undefined {
   try {
     const bytes = readFileSync(path);
@@ -67,8 +67,8 @@ function usualFiles(named: string | undefined): string[] {
 }
 
 /**
- * Throws `invalid_argument` if there is no compose file. The bundle's conversion reports all other problems.
- * `build` builds an image, and returns its id.
+ * Collects the bundle. Throws `invalid_argument` if there is no compose file. The bundle's conversion reports all other problems. `build`
+ * builds an image, and returns its id.
  */
 export async function collectBundle(
   { envFile = [], file, profile = [] }: ComposeFlags,

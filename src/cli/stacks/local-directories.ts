@@ -16,7 +16,7 @@ import { askEngine } from '#platform/system/engine-request.ts';
 import { unmountedDiskOf } from '#platform/system/fstab.ts';
 import type { Environment } from '#cli/core/options.ts';
 
-/** The directories of this machine, and the containers of the Docker that the environment names. */
+/** Returns the directories of this machine, and the containers of the Docker that the environment names. */
 export function localDirectories(env: Environment): LocalDirectories {
   return { measure, read, isMissing, writers: (path) => writersOf(path, env) };
 }
@@ -58,7 +58,7 @@ async function* read(path: string): AsyncGenerator<Uint8Array> {
   }
 }
 
-/** False if it may be on a disk of the table that is not mounted, also behind a link. */
+/** Checks whether a path is missing; false if it may be on a disk of the table that is not mounted, also behind a link. */
 export async function isMissing(path: string, table?: string): Promise<boolean> {
   let above = path;
   while (await isAbsent(above)) above = dirname(above);

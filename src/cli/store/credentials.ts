@@ -35,7 +35,7 @@ export interface CredentialOptions {
   list: boolean;
 }
 
-/** Throws `unsupported` if the store does not accept the cluster's certificates. */
+/** Runs `store credentials`. Throws `unsupported` if the store does not accept the cluster's certificates. */
 export function storeCredentials(context: DirectContext, options: CredentialOptions): Promise<number> {
   const { clusterId, terminal } = context;
   const { name, out, lifetimeMs, revoke, role } = options;
@@ -77,7 +77,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
   });
 }
 
-/** The records that make agents accept the new certificate, and the person's earlier ones, with the current role. */
+/** Returns the records that make agents accept the new certificate, and the person's earlier ones, with the current role. */
 async function listings(context: DirectContext, { role, user }: StorePerson, issued: Issued): Promise<Write[]> {
   const fingerprint = fingerprintSha256(issued.cert);
   const record = { fingerprint_sha256: fingerprint, user, role, expires_at: timestamp(issued.notAfter) };

@@ -56,7 +56,6 @@ function parseDirectRole(text: string): DirectRole {
   });
 }
 
-/** `store export`, `import` and `copy`. */
 function addMovingCommands(store: Command, action: StoreAction): void {
   const moving = () => import('#install/store/export-import.ts');
   const force = '--force';
@@ -82,7 +81,6 @@ function addMovingCommands(store: Command, action: StoreAction): void {
     .action(action((context, options) => copyStore(context, options)));
 }
 
-/** `store status`, `compact` and `defrag`. */
 function addUpkeepCommands(store: Command, action: StoreAction): void {
   const loadMaintenance = () => import('./maintenance.ts');
   store
@@ -105,7 +103,7 @@ function parseRevision(text: string): number {
   throw new InvalidArgumentError('Expected a revision, as store status prints it.');
 }
 
-/** Other people only have access to their cluster. If a command for the whole store is denied, explains how to get full access. */
+/** Adds to a denial of a command for the whole store how to get full access. Other users only have access to their cluster. */
 export function explainDenied(thrown: unknown): unknown {
   if (!(thrown instanceof PhotonError) || thrown.code !== 'store_denied') return thrown;
   const { message, where, cause } = thrown;

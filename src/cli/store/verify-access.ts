@@ -17,7 +17,7 @@ interface Access {
   expected: boolean;
 }
 
-/** The keys to test: one of each kind, both of the node itself and of another node, and one of another cluster. */
+/** Returns the keys to test: one of each kind, both of the node itself and of another node, and one of another cluster. */
 function accessesOf(clusterId: string, client: StoreClient): Access[] {
   const own = client.kind === 'node' ? [client.name] : [];
   const keys = (Object.keys(kinds) as Kind[]).flatMap((kind) =>
@@ -35,7 +35,7 @@ export interface Checked {
   wrong: string[];
 }
 
-/** `store`: connected with the client's certificate. */
+/** Tests each access of a client. `store`: connected with its certificate. */
 export async function checkRights(clusterId: string, client: StoreClient, store: Store): Promise<Checked> {
   const accesses = accessesOf(clusterId, client);
   const wrong: string[] = [];

@@ -36,7 +36,7 @@ export interface Sample {
   stop: () => Promise<void>;
 }
 
-/** Records of the clusters `demo` and `other`, and an empty home directory. */
+/** Starts a store with records of the clusters `demo` and `other`, and creates an empty home directory. */
 export async function startSample(): Promise<Sample> {
   const running = await startStore();
   const { endpoints } = running;

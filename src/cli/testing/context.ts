@@ -12,7 +12,7 @@ export interface TestContext extends DirectContext, TestOpContext {
   printed: { out: string; err: string };
 }
 
-/** A cluster `demo` without records. `printed` has the output. */
+/** Creates a cluster `demo` without records. `printed` has the output. */
 export function testContext(options: Partial<DirectContext> = {}): TestContext {
   const cluster = opContext();
   const printed = { out: '', err: '' };
@@ -47,7 +47,7 @@ export function ctl(context: DirectContext, ...args: string[]): Promise<number> 
   return ctlWith(context, {}, ...args);
 }
 
-/** As `ctl`, with variables of the environment and a text on stdin. */
+/** Runs a command as `ctl` does, with environment variables and a text on stdin. */
 export function ctlWith(
   context: DirectContext,
   { env = {}, input = '' }: { env?: Record<string, string>; input?: string | Buffer },

@@ -28,7 +28,6 @@ function tell(what: string, value: unknown): void {
   printed.push([what, withoutSentences(value)]);
 }
 
-/** One round of the controller and the agents. */
 function step(cluster: ModelCluster): void {
   const plan = cluster.plan();
   tell('plan', { actions: plan.actions, blocked: plan.blocked });
@@ -74,7 +73,7 @@ function jobRun(cluster: ModelCluster, service: string, id: string): void {
   cluster.put('job-run', record, service, id);
 }
 
-/** Five nodes, and services with many different problems. */
+/** Creates five nodes, and services with many different problems. */
 function build(): ModelCluster {
   const cluster = new ModelCluster();
   for (let at = 1; at <= 5; at++)

@@ -19,7 +19,7 @@ export async function cluster(): Promise<TestContext> {
   return context;
 }
 
-/** The same cluster, with a check before each transaction. */
+/** Returns the same cluster, with a check before each transaction. */
 export function checked(context: TestContext, check: (...given: Parameters<Store['transact']>) => unknown): TestContext {
   const transact: Store['transact'] = async (guards, operations) => {
     await check(guards, operations);
@@ -31,7 +31,7 @@ export function checked(context: TestContext, check: (...given: Parameters<Store
   return { ...context, store };
 }
 
-/** The same cluster for a deployer, whose writes are decided as in the API. */
+/** Returns the same cluster for a deployer, whose writes are decided as in the API. */
 export function deployerOf(context: TestContext): TestContext {
   const person = { name: context.operator, roles: [{ role: 'deployer' }] } as const;
   const facts = { clusterId: context.clusterId, owners: new Owners() };
@@ -48,7 +48,7 @@ export const answering = (context: TestContext, ask: NonNullable<TestContext['te
   terminal: { ...context.terminal, ask },
 });
 
-/** The exit code and all output of a command. */
+/** Runs a command, and returns its exit code and all output. */
 export async function run(context: TestContext, args: string[], options: Parameters<typeof ctlWith>[1] = {}): Promise<[number, string]> {
   Object.assign(context.printed, { out: '', err: '' });
   const code = await ctlWith(context, options, ...args).catch((thrown: unknown) => {

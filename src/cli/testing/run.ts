@@ -9,7 +9,7 @@ interface RunOptions {
   limitMs?: number;
 }
 
-/** `ended` resolves to the exit code. The caller can read `printed` while the command runs. */
+/** Starts a command. `ended` resolves to the exit code. The caller can read `printed` while the command runs. */
 export function runHere(args: readonly string[], { env, input = '', limitMs = patienceMs }: RunOptions) {
   const printed = { out: '', err: '' };
   const into = (name: keyof typeof printed): Writable =>

@@ -45,13 +45,13 @@ async function keysOf(recoveryKey: string): Promise<BackupKeys> {
   return { recipient: await identityToRecipient(recoveryKey), macKey };
 }
 
-/** A new recovery key, and what controllers keep of it. */
+/** Creates a recovery key, and what controllers keep of it. */
 export async function createRecoveryKey(): Promise<{ recoveryKey: string; keys: BackupKeys }> {
   const recoveryKey = await generateX25519Identity();
   return { recoveryKey, keys: await keysOf(recoveryKey) };
 }
 
-/** Root writes as the owner of the directory, who could have put a link there. */
+/** Saves the keys in the CA directory. Root writes as its owner, who could have put a link there. */
 export async function saveBackupKeys(caDir: string, keys: BackupKeys): Promise<void> {
   const owner = await stat(caDir).catch((thrown: unknown) => {
     throw fileError(caDir, thrown);
@@ -86,7 +86,7 @@ export async function writeBackupFile(path: string, keys: BackupKeys, head: Back
   await writeWhole(path, await encrypter.encrypt(ReadableStream.from(authenticated())));
 }
 
-/** `keyText` contains the recovery key, as does a file of `age-keygen`. Throws `invalid_argument`. */
+/** Decrypts a backup. `keyText` contains the recovery key, as does a file of `age-keygen`. Throws `invalid_argument`. */
 export async function openBackupFile(encrypted: Buffer, where: string, keyText: string): Promise<OpenedBackup> {
   const recoveryKey = /AGE-SECRET-KEY-1[0-9A-Z]+/.exec(keyText.toUpperCase())?.[0] ?? '';
   const keys = await keysOf(recoveryKey).catch(() => {

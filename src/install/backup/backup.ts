@@ -38,7 +38,7 @@ export async function backUp(
   return { file, ...(command !== undefined && { target, read_command: command }) };
 }
 
-/** With a target, returns the command that reads the file there. */
+/** Writes the backup. With a target, also sends it, and returns the command that reads the file there. */
 async function writeAndSend(context: InstallContext, file: string, ca: CaSource, target?: string): Promise<string | undefined> {
   return asAdministrator(context, ca, async ({ admin }) => {
     if (!admin) throw noAccess(context.endpoints);
@@ -54,7 +54,7 @@ async function writeAndSend(context: InstallContext, file: string, ca: CaSource,
   });
 }
 
-/** The nodes with a running controller, that of this machine first. Throws `not_found` if there is none. */
+/** Returns the nodes with a running controller, that of this machine first. Throws `not_found` if there is none. */
 async function controllerNodes(context: InstallContext): Promise<[Node, ...Node[]]> {
   const apis = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined)?.api ?? []);
   const nodes: Node[] = [];

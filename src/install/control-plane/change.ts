@@ -110,7 +110,7 @@ async function checkMachines(
   return true;
 }
 
-/** After `cert rotate-ca`, only one member has the newest CA. */
+/** Merges the shared files of all members: after `cert rotate-ca`, only one has the newest CA. */
 async function readShared(machines: Machines, members: readonly string[]): Promise<Shared> {
   const all = await Promise.all(members.map((ip) => machines.step(ip, members, 'share', {})));
   const generations = Object.fromEntries(all.flatMap((shared) => Object.entries(shared.generations)));
@@ -189,7 +189,7 @@ export async function removeMachine(
 
 const rotation = 'docs/control-plane.md#replace-the-ca';
 
-/** The addresses of the running controllers. That of a member is also in its first endpoint, if its API has only names. */
+/** Returns the addresses of the running controllers. That of a member is also in its first endpoint, if its API has only names. */
 async function controllerHosts(context: InstallContext): Promise<string[]> {
   const records = await readRecords(context, 'controller');
   const addressesIn = (urls: string[]): string[] => urls.map((url) => URL.parse(url)?.hostname ?? '').filter((host) => isIPv4(host));

@@ -34,7 +34,7 @@ export class Machines {
     return (await this.#readNodes()).find((node) => node.ip === ip);
   }
 
-  /** The address of a machine. Throws `invalid_argument` if the name leads to no node, and as `openShell`. */
+  /** Returns the address of a machine. Throws `invalid_argument` if the name leads to no node, and as `openShell`. */
   async addressOf(name: string): Promise<string> {
     checkDestination(name);
     if (isIPv4(name)) return name;

@@ -65,7 +65,7 @@ export async function readShared(): Promise<Shared> {
 /** Has keys on their way into the CA directory. */
 export const incomingKeys = join(installPaths.settings, 'ca.new');
 
-/** The entries of the CA directory. */
+/** Returns the entries of the CA directory. */
 export const namesIn = ({ generations, others }: Shared): string[] => [...Object.keys(generations), ...Object.keys(others)];
 export const isPlainName = (name: string): boolean => /^\w[\w.-]*$/.test(name);
 
@@ -106,7 +106,7 @@ export async function planOwnMember(): Promise<ReturnType<typeof planMember>> {
   return planMember(await readMachine(), isActive || isEnabled);
 }
 
-/** The uploaded program, or else the installed one, or else that of an earlier attempt. */
+/** Returns the uploaded program, or else the installed one, or else that of an earlier attempt. */
 export async function findEtcd(isGiven: boolean): Promise<string | undefined> {
   if (isGiven) return etcdPaths.upload;
   return (await findProgram('etcd', ['/usr/local/bin', '/usr/bin'])) ?? (existsSync(etcdPaths.program) ? etcdPaths.program : undefined);
@@ -142,7 +142,7 @@ export const settingsOf = ({ clusterId }: InstallContext, ip: string, members: r
 export const headOf = (program: string): string =>
   `# Created by photoncloud-ctl control-plane add. After a change: systemctl restart ${program}\n`;
 
-/** From then on, this machine starts etcd and not the embedded store. */
+/** Writes etcd's settings. From then on, this machine starts etcd and not the embedded store. */
 export function writeEtcdSettings(settings: Record<string, string>): Promise<void> {
   const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
   return diskFiles.write(etcd.settings, headOf('photoncloud-etcd') + lines.join(''), 0o644);

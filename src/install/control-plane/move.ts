@@ -106,7 +106,7 @@ async function copyOffline(
   await rm(trusted);
 }
 
-/** `ended` resolves with the end of its output. */
+/** Starts a store. `ended` resolves with the end of its output. */
 function startStore(program: string, args: string[], options: { uid: number; gid: number; env: Record<string, string> }) {
   const child = spawn(program, args, { ...options, stdio: ['ignore', 'ignore', 'pipe'] });
   let output = '';

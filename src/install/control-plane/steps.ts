@@ -94,7 +94,7 @@ function refuseEmbeddedStore(): void {
     throw new PhotonError('conflict', `this machine has an embedded store: ${installPaths.store}`);
 }
 
-/** After a failure, the machine is no member, and has no key of the CA. */
+/** Makes this machine a member of etcd. After a failure, it is no member, and has no key of the CA. */
 async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: files.Shared }): Promise<void> {
   const { context, ip } = here;
   const hasVote = async (admin: InstallContext): Promise<boolean> =>
@@ -204,7 +204,7 @@ const controllerGroup = async (): Promise<number> => (await files.idsOf(files.co
 const accessFiles = ({ clusterId }: InstallContext): string[] =>
   ['-ca.crt', '.crt', '.key'].map((end) => join(installPaths.settings, clusterId + end));
 
-/** Root can manage the cluster on each member, as the first machine may be lost. */
+/** Renews root's credentials, so that root can manage the cluster on each member: the first machine may be lost. */
 async function renewAccess({ context, host }: Here, storeCa: StoreCa): Promise<void> {
   const [roots, cert] = await Promise.all(
     accessFiles(context)
@@ -227,7 +227,7 @@ function expel({ context }: Here, { member }: { member: string }): Promise<void>
   });
 }
 
-/** `known`: what the members have in their CA directories. Returns the other keys of CAs, which stay: each may be the only copy. */
+/** Leaves the control plane. `known`: what members' CA directories have. Returns other CA keys, which stay: each may be the only copy. */
 async function leave({ context }: Here, { known }: { known: readonly string[] }): Promise<string[]> {
   refuseEmbeddedStore();
   await removeUnit('photoncloud-controller');

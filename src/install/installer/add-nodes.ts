@@ -124,7 +124,7 @@ async function confirmPackages({ terminal }: InstallContext, targets: readonly T
     throw new PhotonError('invalid_argument', 'nothing was changed', { next: 'Install these packages, then run the command again' });
 }
 
-/** A failure on one machine does not stop the others. */
+/** Adds all machines at once. A failure on one machine does not stop the others. */
 async function addAll(context: InstallContext, targets: readonly Target[], options: AddOptions): Promise<AddedNode[]> {
   const width = Math.max(...targets.map(({ shell }) => shell.name.length));
   return Promise.all(

@@ -128,7 +128,7 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   return code;
 }
 
-/** Throws as `refuseInstallFlags`. Returns false if neither the store nor the agent's files have the settings. */
+/** Checks the flags, and throws as `refuseInstallFlags`. Returns false if neither the store nor the agent's files have the settings. */
 async function checkFlags(host: InstallHost, flags: CreationFlags): Promise<boolean> {
   if (!hasCreationFlags(flags)) return true;
   const ask = async (): Promise<KnownSettings> => {
@@ -160,7 +160,7 @@ async function areMachinesOff({ backup, host }: Installation): Promise<boolean> 
 
 type Located = Pick<Installation, 'clusterId' | 'endpoints' | 'ip' | 'mesh'>;
 
-/** The cluster of a backup, else that of this machine's settings, else a new one. Throws `invalid_argument` if the flags contradict them, or are wrong. */
+/** Returns the cluster of a backup, else of this machine's settings, else a new one. Throws `invalid_argument` for wrong flags. */
 async function clusterOf(options: InstallOptions, restored: BackupHead | undefined): Promise<Located> {
   const restoredId = restored?.cluster_id;
   const named = options.interface === undefined ? options.ip : addressOfInterface(options.interface);
@@ -223,7 +223,7 @@ async function keptCluster(
   return { clusterId, endpoints, ip, mesh: mesh && { ...mesh, isUp: mesh.isUp && saved !== undefined } };
 }
 
-/** The place of a first machine that has lost its file of the mesh. No other machine can tell it: the store listens only there. */
+/** Rebuilds the place of a first machine that has lost its file of the mesh. No other machine knows it: the store listens only there. */
 async function lostPlace(address: string, range: string, named: string | undefined): Promise<MeshPlace | undefined> {
   if (!isInRange(range, address) || !existsSync(unitPrograms['photoncloud-chainfire'].settings)) return undefined;
   const place = { range, address, endpoint: named ?? (await addressTowards(anywhere)) ?? '' };
@@ -238,7 +238,7 @@ function newPlace({ network, wireguardRange }: InstallOptions, endpoint: string)
   throw new PhotonError('invalid_argument', '--wireguard-range needs --network wireguard');
 }
 
-/** A node keeps its place; a new machine takes that of the lost one. */
+/** Returns the place in the mesh after a restore. A node keeps its own; a new machine takes that of the lost one. */
 async function restoredPlace({ wireguard }: BackupHead, outside: string, named: string | undefined): Promise<MeshPlace | undefined> {
   if (!wireguard) return undefined;
   const own = await readOwnPlace();
@@ -261,7 +261,7 @@ function addressOfInterface(name: string): string {
   });
 }
 
-/** Nothing listens at the endpoint of a mesh, so a router or a cloud may have that address, and pass its ports on. */
+/** Throws unless this machine has the address. Nothing listens at a mesh's endpoint, so a router or a cloud may have that one instead. */
 async function checkAddress(ip: string, place: MeshPlace | undefined): Promise<void> {
   if (isIPv4(ip) && (place ? addressKindOf(ip) === 'unicast' && !isInRange(place.range, ip) : await isOwnAddress(ip))) return;
   throw new PhotonError('invalid_argument', ip === '' ? 'this machine has no default route' : `${ip} is no IPv4 address of this machine`, {
@@ -289,7 +289,7 @@ async function readClusterFiles({ clusterId, user }: Installation): Promise<Clus
   };
 }
 
-/** `join` removes its key last. */
+/** Checks whether a directory has a complete identity: `join` removes its key last. */
 async function isIdentity(dir: string): Promise<boolean> {
   const names = await diskFiles.list(dir);
   return names.length > 0 && !names.includes('joining.key');
@@ -406,7 +406,7 @@ async function joinOwnCluster({ host, ip, isIngress, mesh }: Installation): Prom
   await runProgram(`${installPaths.current}/photoncloud-agent`, args, { env: { PHOTONCLOUD_JOIN_TOKEN: token }, signal: host.signal });
 }
 
-/** Whether a restore waits for its confirmation. */
+/** Checks whether a restore waits for its confirmation. */
 function isFrozen(host: InstallHost): Promise<boolean> {
   return insist(host.signal, 'the store', async () => (await readMeta(host))?.restore?.confirmed === false);
 }

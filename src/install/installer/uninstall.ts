@@ -62,14 +62,14 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   return exitCodes.done;
 }
 
-/** The directories with the output of the processes that ran as units. */
+/** Returns the directories with the output of the processes that ran as units. */
 async function appJournals(): Promise<string[]> {
   const places = ['/var/log/journal', '/run/log/journal'];
   const paths = await Promise.all(places.map(async (place) => (await diskFiles.list(place)).map((name) => join(place, name))));
   return paths.flat().filter((path) => path.endsWith(`.${appJournal}`));
 }
 
-/** The settings come last: a repeated run needs them. */
+/** Returns the paths to purge. The settings come last: a repeated run needs them. */
 async function dataPaths(): Promise<string[]> {
   const lib = dirname(installPaths.store);
   const dirs = (await diskFiles.list(lib)).map((name) => join(lib, name)).filter(isPurged);

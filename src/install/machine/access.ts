@@ -17,14 +17,14 @@ export interface SudoUser {
   dir: string;
 }
 
-/** Undefined if root itself runs the command. */
+/** Returns the user behind `sudo`; undefined if root itself runs the command. */
 export async function findSudoUser({ SUDO_USER: name }: NodeJS.ProcessEnv): Promise<SudoUser | undefined> {
   if (name === undefined) return undefined;
   const [, , uid = '0', gid, , home = ''] = ((await outputOf('getent', 'passwd', '--', name)) ?? '').split(':');
   return uid === '0' ? undefined : { name, uid: Number(uid), gid: Number(gid), dir: join(home, '.config/photoncloud') };
 }
 
-/** No other work may run meanwhile: the ids belong to the whole process. */
+/** Runs `act` as another user. No other work may run meanwhile: the ids belong to the whole process. */
 export async function asUser<T>({ gid, uid }: Pick<SudoUser, 'gid' | 'uid'>, act: () => Promise<T>): Promise<T> {
   const groups = process.getgroups?.() ?? [];
   process.setgroups?.([]);
@@ -39,7 +39,7 @@ export async function asUser<T>({ gid, uid }: Pick<SudoUser, 'gid' | 'uid'>, act
   }
 }
 
-/** Whether the user has a certificate from the CA of this machine's cluster. */
+/** Checks whether the user has a certificate from the CA of this machine's cluster. */
 export async function hasAccess(user: SudoUser, clusterId: string): Promise<boolean> {
   const roots = await diskFiles.read(join(installPaths.settings, `${clusterId}-ca.crt`));
   const read = (name: string): Promise<string | undefined> =>

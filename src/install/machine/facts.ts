@@ -22,7 +22,7 @@ import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
 import { currentRelease, unitFileOf, unitIn } from '#platform/system/release.ts';
 import { hasSystemd, readUnitState } from '#platform/system/systemd.ts';
 
-/** The output of a tool; undefined if it is missing or fails. */
+/** Returns the output of a tool; undefined if it is missing or fails. */
 export const outputOf = (name: string, ...args: string[]): Promise<string | undefined> =>
   runProgram(name, args, { signal: AbortSignal.timeout(30_000) }).catch(() => undefined);
 
@@ -33,7 +33,7 @@ async function select<T>(items: readonly T[], isSelected: (item: T) => Promise<b
 
 const configuredPrograms = (): UnitProgram[] => unitProgramNames.filter((program) => existsSync(unitPrograms[program].settings));
 
-/** The programs that systemd starts at each boot, in the order of their start. */
+/** Returns the programs that systemd starts at each boot, in the order of their start. */
 export async function enabledPrograms(): Promise<UnitProgram[]> {
   return hasSystemd() ? select(startablePrograms(configuredPrograms()), async (program) => (await readUnitState(program)).isEnabled) : [];
 }
@@ -125,7 +125,7 @@ async function readPodman(): Promise<MachineFacts['podman']> {
   return { version, hasNetavark: backend === 'netavark', isListening: isActive && isEnabled };
 }
 
-/** Undefined if dockerd does not answer. */
+/** Asks dockerd for its settings; undefined if it does not answer. */
 export async function askDocker(): Promise<DockerFacts['info']> {
   const info = await askEngine(containerEngines.docker.socket, '/info').catch(() => undefined);
   const swarm = info?.['Swarm'] as { LocalNodeState?: string } | undefined;

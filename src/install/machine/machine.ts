@@ -21,7 +21,7 @@ export function requireRoot(): void {
   if (process.getuid?.() !== 0) throw new PhotonError('unsupported', 'this command needs root', { next: 'Run it with sudo' });
 }
 
-/** The release of this program. Throws `unsupported` without one. */
+/** Returns the release of this program. Throws `unsupported` without one. */
 export async function requireRelease(): Promise<Release> {
   const release = await ownRelease();
   if (release) return release;
@@ -50,7 +50,7 @@ export function printTroubles({ colour, err }: Terminal, troubles: readonly Pick
   return troubles.some(({ result }) => result === 'fail');
 }
 
-/** machine prepare: prints its troubles and the changes that it has made, as JSON, for `node add`. */
+/** Prepares the machine for `node add`, and prints its troubles and the changes that it has made, as JSON. */
 export async function prepare({ terminal }: InstallHost, isIngress: boolean, isInMesh: boolean): Promise<number> {
   const release = await requireRelease();
   const facts = await readMachine();

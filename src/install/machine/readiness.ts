@@ -22,19 +22,19 @@ const healthPorts: Partial<Record<UnitProgram, number>> = {
   'photoncloud-agent': installPorts.agentHealth,
 };
 
-/** 0 if the unit has no process. */
+/** Returns the main process of a unit; 0 if it has none. */
 export async function mainPidOf(unit: string): Promise<number> {
   return Number(await systemctl('show', '--value', '--property=MainPID', unit));
 }
 
-/** Whether a unit is not active, or runs a program of another release than the current one. */
+/** Checks whether a unit is not active, or runs a program of another release than the current one. */
 export async function isOutdated(program: UnitProgram): Promise<boolean> {
   if (!(await readUnitState(program)).isActive) return true;
   const id = await releaseOfProcess(await mainPidOf(program));
   return id !== undefined && id !== (await currentRelease())?.id;
 }
 
-/** Undefined if all programs are ready, and the sidecars have been replaced. */
+/** Returns why a program is not ready; undefined if all are, and the sidecars have been replaced. */
 export async function whyUnready(release: Release, programs: readonly UnitProgram[]): Promise<string | undefined> {
   for (const program of programs) {
     const problem = await askReadiness(program);
@@ -43,7 +43,7 @@ export async function whyUnready(release: Release, programs: readonly UnitProgra
   return programs.includes('photoncloud-agent') ? whySidecarsPending(release) : undefined;
 }
 
-/** Why a program is not ready; undefined if it is. */
+/** Returns why a program is not ready; undefined if it is. */
 export async function askReadiness(program: UnitProgram): Promise<string | undefined> {
   const byDefault = healthPorts[program];
   if (byDefault === undefined) return undefined;
@@ -59,13 +59,13 @@ export async function askReadiness(program: UnitProgram): Promise<string | undef
   );
 }
 
-/** Undefined without an agent. */
+/** Returns the paths of this machine's agent; undefined without one. */
 async function agentPaths(): Promise<ReturnType<typeof pathsOf> | undefined> {
   const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   return typeof dataDir === 'string' ? pathsOf(dataDir) : undefined;
 }
 
-/** As for the agent, an unreadable state file counts as missing. */
+/** Reads a state file. As for the agent, an unreadable one counts as missing. */
 async function readState<T>(file: string): Promise<T | undefined> {
   try {
     return JSON.parse((await diskFiles.read(file)) ?? '') as T;
@@ -90,7 +90,7 @@ async function whySidecarsPending({ id }: Release): Promise<string | undefined> 
   return undefined;
 }
 
-/** The format of the cluster, as the agent has last seen it. It cannot have risen since: that needs all agents. */
+/** Returns the format of the cluster, as the agent has last seen it. It cannot have risen since: that needs all agents. */
 export async function knownFormat(): Promise<number | undefined> {
   const paths = await agentPaths();
   const known = paths && (await readState<{ format?: number; meta?: { format?: number } }>(paths.store));
@@ -103,7 +103,7 @@ export interface KnownSettings {
   ingressId?: string | undefined;
 }
 
-/** The settings as the agent has last seen them; empty if it has saved none. */
+/** Returns the settings as the agent has last seen them; empty if it has saved none. */
 export async function knownSettings(): Promise<KnownSettings> {
   const paths = await agentPaths();
   const saved = paths && (await readState<{ desired: DesiredState }>(paths.desired));

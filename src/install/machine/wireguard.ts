@@ -25,12 +25,12 @@ async function ownPaths(): Promise<AgentPaths> {
   return pathsOf(typeof dataDir === 'string' ? dataDir : defaultDataDir);
 }
 
-/** Undefined if this machine is in no mesh. Throws `invalid_config`. */
+/** Reads this machine's mesh; undefined if it is in none. Throws `invalid_config`. */
 export async function readOwnMesh(): Promise<WireguardState | undefined> {
   return readWireguardState(diskFiles, await ownPaths());
 }
 
-/** As `readOwnMesh`. */
+/** Returns this machine's place in its mesh; undefined if it is in none. Throws `invalid_config`. */
 export async function readOwnPlace(): Promise<MeshPlace | undefined> {
   const state = await readOwnMesh();
   const endpoint = state?.peers.find(({ address }) => address === state.address)?.endpoint;

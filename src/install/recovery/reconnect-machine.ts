@@ -57,7 +57,7 @@ export async function reconnectMachine(
   return exitCodes.done;
 }
 
-/** A restore that was only a practice must not take the nodes from the real cluster. */
+/** Throws if the node still follows a working store: a restore that was only a practice must not take it from the real cluster. */
 async function refuseWorkingNode(endpoints: readonly string[], ip: string | undefined): Promise<void> {
   if ((ip !== undefined && endpoints.includes(clientUrl(ip))) || (await askReadiness(agent)) !== undefined) return;
   for (const endpoint of endpoints)
@@ -86,7 +86,7 @@ async function moveStore(clusterId: string, ip: string): Promise<void> {
   });
 }
 
-/** The first machine has the only store. One on this machine is from before the restore, and must not serve nodes again. */
+/** Sets aside this machine's store, which is from before the restore and must not serve nodes again. The first machine has the only one. */
 async function leaveControlPlane(ip: string): Promise<void> {
   if ((await isOwnAddress(ip)) || (await testHandshake(clientUrl(ip), {})).answer !== 'refused')
     throw new PhotonError('store_unreachable', `this machine reaches no store of another machine at ${clientUrl(ip)}`, {
@@ -123,7 +123,7 @@ export async function pointSettings(clusterId: string, ip: string, isFirst: bool
   for (const file of [paths.storePlace, paths.controllers]) await diskFiles.remove(file);
 }
 
-/** What the agent runs, by its last desired state. Throws if that is unreadable. */
+/** Returns what the agent runs, by its last desired state. Throws if that is unreadable. */
 async function readWorkloads(paths: AgentPaths): Promise<NodeState['workloads']> {
   const text = await diskFiles.read(paths.desired);
   const assignments = text === undefined ? [] : (JSON.parse(text) as { desired: DesiredState }).desired.assignments;

@@ -197,7 +197,7 @@ async function awaitServices(host: InstallHost, context: InstallContext, missing
   return left.map(([{ name }, { advice = `photoncloud-ctl why ${name}`, text }]) => ({ name, services: [name], problem: text, advice }));
 }
 
-/** A rollout that was paused or had failed before the loss stays so. Its service counts as restored once its instances are ready. */
+/** Makes a row count as restored once its instances are ready: a rollout that was paused or had failed before the loss stays so. */
 function withAnyRevision({ clusterId }: InstallContext, row: Row): Row {
   const evaluate: Row['evaluate'] = (mirror) => {
     const kv = mirror.get(keyOf(clusterId, 'service-status', row.name));

@@ -69,7 +69,7 @@ export interface Unfinished {
   replaced?: Node | undefined;
 }
 
-/** In the store's directory, so that it never describes another store. */
+/** Returns the path of the mark of an unfinished restore: in the store's directory, so that it never describes another store. */
 const unfinishedIn = (dir: string): string => join(dir, 'unfinished-restore.json');
 
 /** Returns the state of an earlier run that has created this machine's store from the same source. */

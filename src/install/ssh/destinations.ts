@@ -17,11 +17,11 @@ export interface Destinations {
 
 type Machine = Pick<Node, 'machine_id' | 'node_id'>;
 
-/** Another machine that joins under the same node id must not be reached at the destination of the previous one. */
+/** Returns the file of a destination. It depends on the machine id too: another machine may join under the same node id. */
 const fileOf = ({ clusterId, env }: Destinations, node: Machine): string =>
   join(stateDirectory(env), `ssh-${clusterId}`, `${node.node_id}-${sha256Hex(node.machine_id ?? '').slice(0, 32)}`);
 
-/** Call it only with a node id that the machine has not chosen itself: later commands send that node's secrets there. */
+/** Saves a destination. The machine must not have chosen the node id itself: later commands send that node's secrets there. */
 export function rememberDestination(destinations: Destinations, node: Machine, destination: string): Promise<void> {
   return diskFiles.write(fileOf(destinations, node), destination, 0o600);
 }
@@ -30,7 +30,7 @@ export function rememberedDestination(destinations: Destinations, node: Machine)
   return diskFiles.read(fileOf(destinations, node));
 }
 
-/** Compare all of it: a node may report any text as its machine id, also a part of another one. */
+/** Reads the machine id. Compare all of it: a node may report any text as its own, also a part of another one. */
 export async function machineIdOf(shell: RootShell): Promise<string> {
   // A login script may print lines first.
   return (await shell.run('echo; cat /etc/machine-id')).trim().split('\n').at(-1) ?? '';

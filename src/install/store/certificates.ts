@@ -57,12 +57,12 @@ export class StoreCa {
     this.#record = record;
   }
 
-  /** Without the CA record, signs with the issuer of this certificate: during a rotation, nodes may not trust the newest CA yet. */
+  /** Uses the issuer of this certificate if there is no CA record: during a rotation, nodes may not trust the newest CA yet. */
   signLike(certPem: string): void {
     this.#known = this.#generations.find(({ issuing }) => certPem.includes(issuing.certPem));
   }
 
-  /** CAs that sign now or next: etcd must accept certificates of all of them. */
+  /** Returns the CAs that sign now or next: etcd must accept certificates of all of them. */
   current(): readonly Authorities[] {
     const record = this.#record;
     if (!record) return this.#generations;
@@ -70,12 +70,12 @@ export class StoreCa {
     return this.#generations.filter(({ issuing }) => ids.has(issuing.caId));
   }
 
-  /** The roots that programs trust, in one PEM. */
+  /** Returns the roots that programs trust, in one PEM. */
   roots(): string {
     return [...new Set(this.#generations.filter((one) => this.isTrusted(one)).map(({ root }) => root.certPem))].join('');
   }
 
-  /** Whether a PEM contains only roots of this cluster, including retired ones. */
+  /** Checks whether a PEM contains only roots of this cluster, including retired ones. */
   isOwn(pem: string): boolean {
     return readCertificates(pem).every((bytes) => new X509Certificate(bytes).subject.startsWith(`O=${this.#clusterId}\nCN=PhotonCloud `));
   }
@@ -84,7 +84,7 @@ export class StoreCa {
     return this.#record === undefined || trustedRoots(this.#record).some(({ ca_id }) => ca_id === root.caId);
   }
 
-  /** The certificate with which this command authenticates to etcd. */
+  /** Issues the certificate with which this command authenticates to etcd. */
   own(generation: Authorities): Issued {
     return this.#issue(generation, { kind: 'controller' }, ownLifetimeMs);
   }
@@ -93,7 +93,7 @@ export class StoreCa {
     return this.#issue(this.#signing(), client, lifetimeMs);
   }
 
-  /** The certificate of the etcd member on `host`; also valid for localhost. */
+  /** Issues the certificate of the etcd member on `host`; also valid for localhost. */
   member(host: string): Issued {
     const [dns, ips] = isIP(host)
       ? [['localhost'], [host, '127.0.0.1', '::1']]
@@ -104,13 +104,13 @@ export class StoreCa {
     return this.#issue(this.#signing(), { kind: 'etcd' }, memberLifetimeMs, { dns, ips: [...new Set(ips)] });
   }
 
-  /** Whether the signing CA has issued the certificate, and it is valid for another month. */
+  /** Checks whether the signing CA has issued the certificate, and it is valid for another month. */
   isFresh(certPem: string): boolean {
     const certificate = new X509Certificate(certPem);
     return certificate.checkIssued(this.#signing().issuing.certificate) && this.#lasts(certificate);
   }
 
-  /** Why a certificate that etcd uses should be replaced; undefined if it is fine, or not from this CA. */
+  /** Returns why a certificate that etcd uses should be replaced; undefined if it is fine, or not from this CA. */
   doubtAbout(certificate: X509Certificate): string | undefined {
     const current = this.current();
     const issuer = this.#generations.find(({ issuing }) => certificate.checkIssued(issuing.certificate));

@@ -94,7 +94,7 @@ function onDisk(path: string, thrown: unknown): unknown {
   return thrown instanceof Error && 'syscall' in thrown ? fileError(path, thrown) : thrown;
 }
 
-/** The lines of an export in one file. `summing` gets the items. */
+/** Yields the lines of an export in one file. `summing` gets the items. */
 export async function* exportLines(facts: ExportFacts, items: AsyncIterable<Item>, summing: Summing): AsyncGenerator<string> {
   const spell = (line: Head | Line | Sum): string => `${JSON.stringify(line)}\n`;
   yield spell({ photoncloud_export: formatVersion, ...facts });
@@ -143,7 +143,7 @@ async function* linesOf(path: string): AsyncGenerator<string> {
   if (rest.length > 0) yield rest.toString();
 }
 
-/** Throws if the file is not a complete export, which may show only at its end: the caller must read all items before it writes any. */
+/** Reads an export. It may throw only at the end if the file is incomplete: the caller must read all items before it writes any. */
 export async function* readFileExport(path: string): AsyncGenerator<Item> {
   const summing = new Summing();
   let isFirst = true;
@@ -191,16 +191,14 @@ interface Summary extends Head {
   created: Record<string, number>;
 }
 
-/**
- * The file name for a part of a key. Characters that are invalid or special in file names are percent-encoded; `%` alone is an empty part.
- */
+/** Returns the file name for a part of a key, with invalid or special characters percent-encoded; `%` alone is an empty part. */
 function nameOf(part: string): string {
   if (part === '') return '%';
   const safe = encodeURIComponent(part).replace(/\*/g, '%2A');
   return /^\.*$|\.(json|raw)$/.test(safe) ? safe.replace(/\./g, '%2E') : safe;
 }
 
-/** Path below the directory, without the suffix. */
+/** Returns the path of a key below the directory, without the suffix. */
 function pathOf(key: Buffer): string {
   const names = key.toString('latin1').split('/').map(nameOf);
   const path = names.join('/');
@@ -220,7 +218,7 @@ function partOf(name: string, where: string): string {
   }
 }
 
-/** Indented JSON for people; undefined if the original text could not be restored from it. */
+/** Indents JSON for readers; undefined if the original text could not be restored from it. */
 function readable(value: Buffer): string | undefined {
   const text = value.toString();
   const record = parseJson(text);
@@ -259,7 +257,7 @@ async function writeFiles(path: string, facts: ExportFacts, items: AsyncIterable
   return summing.sum();
 }
 
-/** Sorted by key, so that the checksum equals that of the store. */
+/** Reads the items of a directory sorted by key, so that the checksum equals that of the store. */
 export async function* readDirectoryExport(path: string): AsyncGenerator<Item> {
   try {
     const { created } = await readSummary(path);

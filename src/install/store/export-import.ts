@@ -65,7 +65,7 @@ export async function exportStore(connection: StoreOptions, path: string): Promi
   return { ...written, ...summary };
 }
 
-/** Until an upgrade is finished, the previous release can import an export too. */
+/** Returns the format to state in an export. Until an upgrade is finished, the previous release can import it too. */
 async function formatOfExport(items: AsyncIterable<Item>): Promise<number> {
   for await (const { key, value } of items)
     if (kindOfKey(key.toString()) === 'cluster' && (formatIn(value.toString()) ?? oldestFormat) >= formatVersion) return formatVersion;

@@ -18,7 +18,7 @@ export interface Member {
   known: ReadonlyMap<Authorities, Handshake>;
 }
 
-/** `ca`: roots to verify the server. */
+/** Tests the TLS handshakes of a member. `ca`: roots to verify the server. */
 export async function readMember(endpoint: string, storeCa: StoreCa, ca: string): Promise<Member> {
   const host = new URL(endpoint).hostname.replace(/^\[|\]$/g, '');
   const anonymous = await testHandshake(endpoint, { ca });
@@ -29,14 +29,14 @@ export async function readMember(endpoint: string, storeCa: StoreCa, ca: string)
   return { endpoint, host, anonymous, known };
 }
 
-/** A CA whose certificates all reachable members accept; undefined if there is none. */
+/** Returns a CA whose certificates all reachable members accept; undefined if there is none. */
 export function commonCa(storeCa: StoreCa, members: readonly Member[]): Authorities | undefined {
   const asked = members.filter(({ anonymous }) => anonymous.answer !== 'none');
   if (asked.length === 0) return undefined;
   return storeCa.current().find((generation) => asked.every(({ known }) => known.get(generation)?.answer === 'accepted'));
 }
 
-/** What is wrong with a member's TLS setup; empty if nothing is. */
+/** Returns what is wrong with a member's TLS setup; empty if nothing is. */
 export function lacksOf({ anonymous, known }: Member, storeCa: StoreCa): string[] {
   if (anonymous.answer === 'plain') return ['does not use TLS yet'];
   if (anonymous.answer === 'none') return [`does not answer (${anonymous.reason})`];

@@ -11,7 +11,7 @@ import type { InstallContext } from '#install/context.ts';
 
 const program = 'photoncloud-chainfire';
 
-/** The flags that start the store of a directory. */
+/** Returns the flags that start the store of a directory. */
 export const storeFlags = (dir: string, endpoint: string): string[] => ['--data-dir', dir, '--listen-client-url', endpoint];
 
 /** Starts a store with TLS at the context's only endpoint, and ends it after `act`. */

@@ -7,7 +7,7 @@ import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import type { StoreOptions } from '#store/options.ts';
 
-/** 'denied': the client may access all keys, but not the users. */
+/** Runs `act` on the store's users; 'denied' if the client may access all keys, but not the users. */
 async function withAccess<T>(connection: StoreOptions, act: (access: StoreAccess) => Promise<T>): Promise<T | 'denied'> {
   // No call here depends on the cluster id.
   const access = openStoreAccess('', connection);
@@ -21,12 +21,12 @@ async function withAccess<T>(connection: StoreOptions, act: (access: StoreAccess
   }
 }
 
-/** Undefined if authentication is off. */
+/** Reads the users and permissions; undefined if authentication is off. */
 export function saveUsers(connection: StoreOptions): Promise<SavedUsers | 'denied' | undefined> {
   return withAccess(connection, (access) => access.save());
 }
 
-/** `saved`: undefined if the source had none. 'open': authentication is off, but should be on. Undefined: there is nothing to do. */
+/** Restores `saved`, if the source had users. Returns 'open' if authentication is off but should be on; undefined if nothing is to do. */
 export function restoreUsers(connection: StoreOptions, saved: SavedUsers | undefined): Promise<'restored' | 'open' | 'denied' | undefined> {
   return withAccess(connection, async (access) => {
     if (!saved) return (await access.isOn()) || !(await wantCertificates(connection.endpoints)) ? undefined : 'open';

@@ -87,7 +87,7 @@ async function tryRelease({ signal, terminal }: InstallHost, release: Release, p
   terminal.out(`PhotonCloud ${release.version} is ready.\n`);
 }
 
-/** Throws if a program ends, or if the deadline has brought the previous release back. */
+/** Waits until all programs stay ready. Throws if a program ends, or if the deadline has brought the previous release back. */
 async function awaitReadiness(
   { signal, terminal }: Pick<InstallHost, 'signal' | 'terminal'>,
   release: Release,
@@ -120,7 +120,7 @@ async function followCurrent(program: UnitProgram): Promise<void> {
   await startUnit(program);
 }
 
-/** A power cut must not lose the link that enables a unit, nor bring it back. */
+/** Syncs the units' directories: a power cut must not lose the link that enables a unit, nor bring it back. */
 const syncUnits = (): Promise<string> => runProgram('sync', [installPaths.units, join(installPaths.units, 'multi-user.target.wants')]);
 
 async function beginTrial({ dir }: Release): Promise<void> {
@@ -136,7 +136,7 @@ async function beginTrial({ dir }: Release): Promise<void> {
   ]);
 }
 
-/** The current release stays. */
+/** Removes the unit that would revert, so that the current release stays. */
 export async function endTrial(): Promise<void> {
   if (!isOnTrial()) return;
   // The timer may be gone.

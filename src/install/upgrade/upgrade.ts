@@ -106,7 +106,7 @@ async function backUp(run: Run, machines: readonly Machine[]): Promise<string[]>
   return places;
 }
 
-/** `provide`: returns the directory of a release on a machine. */
+/** Switches the machines one after another. `provide` returns the directory of a release on a machine. */
 async function switchAll<R extends ReleaseInfo>(
   run: Run,
   switches: readonly plan.Switch<Machine, R>[],

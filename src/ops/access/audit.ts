@@ -47,7 +47,7 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
   return (limit === undefined ? found : found.slice(-limit)).map(printable);
 }
 
-/** A day, a time, or a duration before now. */
+/** Parses a day, a time, or a duration before now. */
 export function timeOf(text: string, nowMs: number, where = '--since'): number {
   const time = parseTimestamp(text) ?? parseTimestamp(`${text}T00:00:00Z`);
   if (time !== undefined) return time;

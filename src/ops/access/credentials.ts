@@ -114,7 +114,7 @@ export async function createLoginLink(context: CredentialsContext): Promise<{ ur
   return { url: `${url}/login#${secret}`, expires_at: record.expires_at };
 }
 
-/** The dashboard's host name, once a node has its certificate. */
+/** Returns the dashboard's host name, once a node has its certificate. */
 async function publicUrlOf(context: OpContext): Promise<string | undefined> {
   const found = await readOne(context, 'cluster', []);
   const host = found?.ok && found.kind === 'cluster' ? found.entry.record.dashboard_host : undefined;
@@ -126,7 +126,7 @@ function isVisible({ user }: Credential, holder: Holder): boolean {
   return user === holder.user || manages(holder, []);
 }
 
-/** The valid ones, newest first. */
+/** Lists the valid credentials that the caller may see, newest first. */
 async function list(context: CredentialsContext, type: CredentialType): Promise<CredentialSummary[]> {
   const { credentials, holder } = context.logins;
   const valid: CredentialSummary[] = [];

@@ -106,7 +106,7 @@ export async function promoteRollout(context: OpContext, input: OfService & { re
   });
 }
 
-/** Why a service with a paused rollout can't be restarted. */
+/** Returns the error for the restart of a service whose rollout is paused. */
 export function pausedError(name: string): PhotonError {
   return new PhotonError('conflict', 'its rollout is paused: nothing would be replaced', {
     where: `service/${name}`,
@@ -161,7 +161,7 @@ function isNamed({ number, revision }: ServiceRevision, requested: string): bool
   return requested.length >= leastPrefix && revision.startsWith(requested);
 }
 
-/** The target of an undo: the revision with the given id or number, else the newest previous revision that did not fail. */
+/** Returns the target of an undo: the revision with the given id or number, else the newest previous revision that did not fail. */
 export function undoTarget(
   service: Service,
   revisions: readonly ServiceRevision[],
@@ -188,7 +188,7 @@ export function undoTarget(
   });
 }
 
-/** The service with the spec of a revision, and without a pause. Versions of secrets that are not part of a revision stay. */
+/** Returns the service with the spec of a revision, and without a pause. Versions of secrets that are not part of a revision stay. */
 export function withRevision(service: Service, target: ServiceRevision, revisions: readonly ServiceRevision[]): Service {
   const { run: _run, ports: _ports, protocol: _protocol, resources: _resources, restart: _restart, ...rest } = withPause(service, false);
   const { extra_ports: _extraPorts, health: _health, ...others } = rest;
@@ -254,7 +254,7 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
   return { ...changed, target, differences: undone, secrets, resumed, ...(changed.changed && grant && { grant }) };
 }
 
-/** The revision of new instances: the requested one, or the previous one if the requested one failed or awaits its promotion. */
+/** Returns the revision of new instances: the requested one, or the previous one if the requested one failed or awaits its promotion. */
 export async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
   const [revisions, status] = await Promise.all([
     revisionsOf(context, service.name),

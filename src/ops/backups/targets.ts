@@ -67,7 +67,7 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
   return { name, excluded };
 }
 
-/** The lists would show them as checked, and no restore would find them. */
+/** Throws `conflict` if the target has backups: the lists would show them as checked, and no restore would find them. */
 async function refuseToLeaveBackups(context: OpContext, name: string, { location }: BackupStorage): Promise<void> {
   const { backups = 0 } = (await listBackupTargets(context)).find((one) => one.name === name) ?? {};
   if (backups > 0)

@@ -45,7 +45,7 @@ export async function addFirstCa(context: OpContext, generation: FirstKeys): Pro
   };
 }
 
-/** As `addFirstCa`, and creates the records `others` in the same transaction. */
+/** Records the first CA as `addFirstCa` does, and creates the records `others` in the same transaction. */
 export async function writeFirstCa(context: OpContext, generation: FirstKeys, others: readonly Write[]): Promise<void> {
   const { master_key_id: current } = generation;
   const key = keyOf(context.clusterId, 'master-keys');

@@ -20,7 +20,7 @@ export interface NewNodeOptions {
   replace?: boolean | undefined;
 }
 
-/** The fields of a token or an approval that give the new node its roles and labels. */
+/** Returns the fields of a token or an approval that give the new node its roles and labels. */
 export function grantFields({ roles = [], labels = {}, replace }: NewNodeOptions): Pick<JoinToken, 'roles' | 'labels' | 'replace'> {
   return { ...(roles.length > 0 && { roles }), ...(Object.keys(labels).length > 0 && { labels }), ...(replace && { replace }) };
 }
@@ -31,7 +31,7 @@ export async function refuseIgnoredOptions(context: OpContext, nodeId: string, o
   if (node) refuseNodeFlags(options, node);
 }
 
-/** The state of a node id in the store. */
+/** Returns the state of a node id in the store. */
 export async function readClaimedNode(context: OpContext, nodeId: string): Promise<ClaimedNode> {
   const { store, clusterId, clock } = context;
   const [node, liveness, binding] = await Promise.all([
@@ -55,7 +55,7 @@ export interface JoinTarget {
   caFingerprint: string;
 }
 
-/** Throws `not_found` if no CA signs, or no running controller has the signing CA. */
+/** Returns the root and the controllers for a join. Throws `not_found` if no CA signs, or no running controller has the signing CA. */
 export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
   const { clusterId } = context;
   const record = await readRecord(context, 'ca', []);

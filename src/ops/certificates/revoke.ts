@@ -135,7 +135,6 @@ export function renewCertificates(
   });
 }
 
-/** The name for audit records and messages. */
 function nameOf({ holder, node, fingerprint }: CertificateSelector): string {
   if (fingerprint !== undefined) return `certificate/${fingerprint}`;
   return [holder, holder?.startsWith('node/') ? undefined : node && `node/${node}`].filter((part) => part !== undefined).join('/');

@@ -20,17 +20,17 @@ export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | '
  * `policy_refused` if the agent refuses it, and `unsupported` if the agent serves no API. Operations only pass a `Channel` on.
  */
 export interface Agents<Channel = unknown> {
-  /** The output of an instance, read no faster than it is iterated. Throws `not_found` if the node has none. */
+  /** Returns the output of an instance, read no faster than it is iterated. Throws `not_found` if the node has none. */
   logs(instance: PlacedInstance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]>;
-  /** Deleted instances whose output the node keeps, with this name or of the service with this name. `ownPrograms` lists our programs. */
+  /** Lists deleted instances whose output the node keeps, with this name or of a service of this name. `ownPrograms` lists our programs. */
   goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]>;
-  /** The usage of a node and its instances. */
+  /** Returns the usage of a node and its instances. */
   usage(nodeId: string, signal: AbortSignal): Promise<NodeLoad>;
-  /** The usage of a service on a node in the last hour. */
+  /** Returns the usage of a service on a node in the last hour. */
   history(nodeId: string, service: string, signal: AbortSignal): Promise<History>;
-  /** The recent calls of the instances of a service on a node. */
+  /** Returns the recent calls of the instances of a service on a node. */
   calls(nodeId: string, service: string, signal: AbortSignal): Promise<InstanceCalls[]>;
-  /** The system and the kernel of a node. */
+  /** Returns the system and the kernel of a node. */
   system(nodeId: string, signal: AbortSignal): Promise<OsFacts>;
   /** Lets a node try its paths to others. `peers`: as in `AddressesRequest`. */
   tryPaths(nodeId: string, peers: readonly string[], signal: AbortSignal): Promise<PathFacts[]>;
@@ -41,17 +41,17 @@ export interface Agents<Channel = unknown> {
   hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean>;
   /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
-  /** Whether a node has a pushed image. It then keeps it as if it was pushed now. */
+  /** Checks whether a node has a pushed image. It then keeps it as if it was pushed now. */
   keepImage(nodeId: string, id: string, signal: AbortSignal): Promise<boolean>;
-  /** Throws `conflict` if the node has no room, and the reason if it can't load the image. `onSent` gets the bytes so far. */
+  /** Sends an image to a node; `onSent` gets the bytes so far. Throws `conflict` if it has no room, and the reason if it can't load it. */
   pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void>;
   /** Sends the files of a new volume. Calls `read` only if the node needs them. */
   sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   /** Throws if the agent would refuse the tunnel. */
   checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void>;
-  /** A channel for one TCP connection. Throws `not_found` if the app does not accept it. */
+  /** Opens a channel for one TCP connection. Throws `not_found` if the app does not accept it. */
   openTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<Channel>;
-  /** A channel for a terminal beside the app. Throws `not_found` if the app does not run. */
+  /** Opens a channel for a terminal beside the app. Throws `not_found` if the app does not run. */
   openDebug(instance: PlacedInstance, signal: AbortSignal): Promise<Channel>;
   close(): Promise<void>;
 }

@@ -9,9 +9,9 @@ import type { AuditChain } from '#store/audit/chain.ts';
 
 /** Reads what only etcd's own API knows. Each call throws the `store_*` errors. */
 export interface StoreInspector {
-  /** Its members, whether it authenticates clients, and whether it is full. Every client may ask. */
+  /** Returns the store's members, whether it authenticates clients, and whether it is full. Every client may ask. */
   state(): Promise<StoreAccessFacts>;
-  /** The people with access; only `user` if that person may not list the others. */
+  /** Lists the users with access; only `user` if that user may not list the others. */
   people(user: string): Promise<StorePerson[]>;
   voters(): Promise<Voter[]>;
 }
@@ -20,7 +20,7 @@ export interface StoreInspector {
 export interface StackView {
   /** Throws `store_denied` as these writes would, and writes nothing. */
   checkWrites(writes: readonly { key: string; value: string }[]): Promise<void>;
-  /** The services that the store hides, on a network of this stack. No result may have more of them than their policies. */
+  /** Returns the services that the store hides, on a network of this stack. No result may have more of them than their policies. */
   neighboursOf(stack: string): Promise<Service[]>;
 }
 

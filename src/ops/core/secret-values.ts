@@ -6,9 +6,9 @@ import type { ServiceTag } from '#plan/secrets/logins.ts';
 
 /** One person's access to secrets. Each call throws `api_unreachable` if no controller answers, and `api_denied` for a viewer. */
 export interface Secrets {
-  /** The version that each value has, or would get. Writes no secret. */
+  /** Returns the version that each value has, or would get. Writes no secret. */
   versionsOf(contents: readonly SecretContent[]): Promise<string[]>;
-  /** As `versionsOf` for a value of `encodeVariables`, with a fingerprint of each variable. */
+  /** Returns the version of a value of `encodeVariables`, as `versionsOf` does, with a fingerprint of each variable. */
   fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }>;
   /**
    * Makes a value the current version, and changes no service. Throws `too_large`, and with `isNew` `already_exists`. A registry login is
@@ -17,15 +17,15 @@ export interface Secrets {
   put(content: SecretContent, isNew?: boolean): Promise<{ version: string; changed: boolean; unchecked?: string }>;
   /** Stores a value for a rotation, and returns its version. The current version stays. Throws `too_large`. */
   stage(content: SecretContent): Promise<string>;
-  /** By default the current version. It is audited. Throws `not_found`. */
+  /** Reads a version of a secret, by default the current one. The read is audited. Throws `not_found`. */
   read(id: SecretId, version?: string): Promise<{ version: string; value: Buffer }>;
-  /** Throws `not_found`, and `conflict` if the secret is in use. */
+  /** Deletes a secret. Throws `not_found`, and `conflict` if the secret is in use. */
   delete(id: SecretId): Promise<void>;
-  /** What each tag names now. The controller asks the registries with the logins of the stack. */
+  /** Returns what each tag names now. The controller asks the registries with the logins of the stack. */
   digestsOf(stack: string, tags: readonly ServiceTag[]): Promise<ImageAnswer[]>;
-  /** The recipient for `age` whose files only controllers decrypt. A viewer gets it too. */
+  /** Returns the recipient for `age` whose files only controllers decrypt. A viewer gets it too. */
   publicKey(): Promise<string>;
-  /** The certificate of the CA for `tls: internal`, in PEM; also for a viewer. */
+  /** Returns the certificate of the CA for `tls: internal`, in PEM; also for a viewer. */
   internalRoot(): Promise<string>;
   close(): Promise<void>;
 }

@@ -48,7 +48,7 @@ export async function hasSecret(context: OpContext, { name, scope }: SecretId): 
 
 export const newPassword = ({ random }: OpContext): string => random.hex(24);
 
-/** The lines of the secret. */
+/** Reads the lines of a secret with logins. */
 export async function readLogins(context: SecretsContext, id: SecretId): Promise<string[]> {
   const { value } = await withSecrets(context, (secrets) => secrets.read(id));
   return value.toString().match(/.+\n/g) ?? [];
@@ -75,7 +75,7 @@ const recordsOf = ({ contents, jobs, policies }: Part) => ({
   contents: [...contents.values()],
 });
 
-/** Throws `invalid_argument`, `invalid_record`, and as `Secrets`. */
+/** Plans the records for the databases of these services. Throws `invalid_argument`, `invalid_record`, and as `Secrets`. */
 export async function planDatabases(context: SecretsContext, given: readonly Service[]): Promise<Provision> {
   const apps = given.map(withDatabases);
   const asking = apps.filter((app) => requestedDatabasesOf(app).length > 0);
@@ -122,7 +122,7 @@ async function writePart(part: Part): Promise<void> {
   for (const { name } of jobs) await ensureRun(context, (await readValid(context, 'service', [name])).record);
 }
 
-/** For operations that write only one record. Throws `invalid_argument`. */
+/** Throws `invalid_argument` if an app needs a new database, for operations that write only one record. */
 export function refuseNewDatabases(app: Service): void {
   const missing = requestedDatabasesOf(app).find(
     (one) => !app.run?.secrets?.some(({ env, name }) => env === one.env && name === urlSecretOf(one).name),
@@ -189,7 +189,7 @@ function usableServer({ services }: Part, app: Service, database: Database, isSh
   return server;
 }
 
-/** Without a job, the URL is replaced: a deployer of the app may have prepared it. */
+/** Returns the secrets that a database still needs. Without a job, the URL is replaced: a deployer of the app may have prepared it. */
 async function missingSecrets(
   context: SecretsContext,
   server: Server,

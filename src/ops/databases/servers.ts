@@ -39,7 +39,7 @@ export interface ServerInput {
   volume?: string | undefined;
 }
 
-/** Valkey has no image without a namespace. */
+/** Adds the namespace to `valkey:TAG`: Valkey has no image without one. */
 export const wholeImage = (image: string): string => image.replace(/^valkey:/, 'valkey/valkey:');
 
 export function unknownImage(image: string): PhotonError {
@@ -80,7 +80,7 @@ export async function createDatabaseServer(
   return written.map((one) => (one.kind === 'service' ? { ...one, notes: [...(one.notes ?? []), note] } : one));
 }
 
-/** After an upgrade, the first volume has outdated data. */
+/** Throws if a deleted server has its data in another volume: after an upgrade, the first volume has outdated data. */
 async function refuseOtherData(context: OpContext, { service: { name, run } }: Server): Promise<void> {
   const { sources = [] } = (await volumeOf(context, name)) ?? {};
   if (sources.every((source) => source === run?.volumes?.[0]?.source)) return;
@@ -94,7 +94,7 @@ export async function volumeOf(context: OpContext, server: string): Promise<Volu
   return readRecord(context, 'volume', [server, '0']);
 }
 
-/** Throws as `readValid`, and `invalid_argument` for another service. */
+/** Reads a database server. Throws as `readValid`, and `invalid_argument` for another service. */
 export async function readServer(context: OpContext, name: string): Promise<Server> {
   const server = serverOf((await readValid(context, 'service', [name])).record);
   if (server) return server;

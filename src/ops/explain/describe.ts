@@ -32,7 +32,6 @@ export async function describeRecords(context: OpContext, { kind: name, ids = []
   return descriptions;
 }
 
-/** Records that belong to the found one, by kind. */
 async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
   const [kind, ids] = [kindOfFound(found), idsOfFound(found)];
   const related: (Found | undefined)[] = [];

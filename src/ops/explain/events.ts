@@ -23,7 +23,7 @@ export interface EventSubject {
   id: string;
 }
 
-/** The subject of a record's events; undefined if its kind has no events. */
+/** Returns the subject of a record's events; undefined if its kind has no events. */
 export function subjectOfRecord(clusterId: string, kind: Kind, ids: readonly string[]): EventSubject | undefined {
   // A grant has the events of its service.
   const found = eventKinds.find((one) => one === (kind === 'grant' ? 'service' : kind));
@@ -43,7 +43,7 @@ export function parseSubject(clusterId: string, text: string): EventSubject {
   });
 }
 
-/** Whether an event is about the subject. The events of a service include those of its instances. */
+/** Checks whether an event is about the subject. The events of a service include those of its instances. */
 export function isAbout(event: Event, subject: EventSubject | undefined): boolean {
   if (!subject) return true;
   const { kind, id } = subject;
@@ -58,7 +58,7 @@ function eventsAbout(found: readonly Found[], subject: EventSubject | undefined)
   return events.sort((a, b) => byTime(a.entry, b.entry));
 }
 
-/** The valid events about a subject, newest last. */
+/** Returns the valid events about a subject, newest last. */
 export async function readEvents(context: OpContext, subject: EventSubject | undefined): Promise<FoundEvent[]> {
   return eventsAbout(await listKind(context, 'event'), subject);
 }

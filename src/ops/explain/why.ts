@@ -60,7 +60,7 @@ function unclear(text: string): PhotonError {
   });
 }
 
-/** A name without a kind: a service, else an instance, else a node. */
+/** Resolves a name without a kind: a service, else an instance, else a node. */
 function byName(tables: ClusterTables, name: string): WhySubject {
   const known = (table: ReadonlyMap<string, unknown>, kind: string, field: string): boolean =>
     table.has(name) || [...tables.invalid.values()].some((one) => one.kind === kind && one.ids[field] === name);

@@ -81,7 +81,7 @@ export async function* pushImage(
   );
 }
 
-/** An instance of a pushed image starts only on nodes that have received it. */
+/** Checks whether a node has the architecture of the image. */
 function canRun(node: Node, { arch }: LocalImage): boolean {
   return arch === undefined || !lacksArchitecture(node, [arch]);
 }
@@ -196,7 +196,7 @@ async function sendTo(
   }
 }
 
-/** Otherwise the controller would place all instances on the first node that reports the image. Without a controller, the wait ends. */
+/** Waits until the nodes report the image, or the controller would place all instances on the first one. The wait has a timeout. */
 async function untilReported(context: OpContext, results: readonly PushedImage[]): Promise<void> {
   const { clock, signal } = context;
   const untilMs = clock.monotonic() + reportPatienceMs;

@@ -49,7 +49,7 @@ export async function listLogins(context: OpContext): Promise<(LoginName & { upd
   });
 }
 
-/** For people. */
+/** Returns the name of a login for messages. */
 export function loginTitle({ registry, stack }: LoginName): string {
   return stack === undefined ? registry : `${registry} in the stack ${stack}`;
 }

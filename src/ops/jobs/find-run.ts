@@ -16,7 +16,7 @@ export function newestFirst(found: readonly Found[]): Found[] {
   return [...found].sort((a, b) => created(b) - created(a));
 }
 
-/** The newest run if `name` is a job, else the run with this name. */
+/** Returns the newest run if `name` is a job, else the run with this name. */
 export async function latestRunOf(context: OpContext, name: string): Promise<Entry<JobRun>> {
   const ids = findKind(name.split('/')[0] ?? '') === 'service' ? parseIds('service', name) : parseIds('job-run', name);
   const [newest] = ids.length === 1 ? newestFirst(await listKind(context, 'job-run', ids)) : [];
@@ -24,7 +24,7 @@ export async function latestRunOf(context: OpContext, name: string): Promise<Ent
   return entry ?? runOf(context, name);
 }
 
-/** The run with the name `RUN` or `JOB/RUN`. Throws `not_found`, `invalid_record`, and `invalid_argument` if several runs match. */
+/** Returns the run with the name `RUN` or `JOB/RUN`. Throws `not_found`, `invalid_record`, and `invalid_argument` if several runs match. */
 export async function runOf(context: OpContext, name: string): Promise<Entry<JobRun>> {
   const ids = parseIds('job-run', name);
   const { found } = await findRecords(context, 'job-run', ids);
@@ -41,7 +41,7 @@ export async function runOf(context: OpContext, name: string): Promise<Entry<Job
   });
 }
 
-/** The run in a mirror; undefined if its record is deleted or invalid. */
+/** Returns the run in a mirror; undefined if its record is deleted or invalid. */
 export function runIn(clusterId: string, mirror: Mirror, key: string): Entry<JobRun> | undefined {
   const kv = mirror.get(key);
   const parsed = kv && parseEntry(clusterId, kv);

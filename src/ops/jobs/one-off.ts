@@ -38,7 +38,7 @@ export class NotAttached extends PhotonError {
     super('unsupported', why, { where: 'attach' });
   }
 
-  /** Also if it has come through the API. */
+  /** Checks whether an error is this one, even if it has come through the API. */
   static is(thrown: unknown): thrown is PhotonError {
     return thrown instanceof PhotonError && thrown.code === 'unsupported' && thrown.where === 'attach';
   }
@@ -159,7 +159,7 @@ async function* untilEnded(context: OpContext, { run_id: id, service }: JobRun):
   return run && isOver(run) ? run : undefined;
 }
 
-/** Undefined if the run has ended before its container was ready, or the signal fired. Throws `NotAttached` only for a refusal. */
+/** Connects to the run's container; undefined if the run ended first, or the signal fired. Throws `NotAttached` only for a refusal. */
 async function* connect<Channel>(
   context: OneOffContext<Channel>,
   agents: Agents<Channel>,
@@ -226,7 +226,7 @@ async function* untilStarted(
     }
 }
 
-/** For an agent that serves or keeps no output: the store has its end. */
+/** Yields the end of the output from the store, for an agent that serves or keeps none. */
 async function* storedOutput(context: OpContext, run: string): AsyncGenerator<OneOffEvent, void> {
   const reading = readJobOutput(context, { run });
   let next = await reading.next();

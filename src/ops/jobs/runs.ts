@@ -73,7 +73,7 @@ export async function ensureRun(context: OpContext, job: Service): Promise<Writt
   return { kind: 'job-run', id: `${job.name}/${id}`, key, action: current ? 'unchanged' : 'created' };
 }
 
-/** Without those of a deleted job of the same name, which the controller ends or forgets. */
+/** Lists the runs of a job, without those of a deleted job of the same name, which the controller ends or forgets. */
 export async function runsOf(context: OpContext, job: string): Promise<JobRun[]> {
   const [service, runs] = await Promise.all([readOne(context, 'service', [job]), listKind(context, 'job-run', [job])]);
   const since = (service && entryOf(service)?.createRevision) ?? 0;
@@ -110,7 +110,7 @@ export async function* waitRun(
 }
 
 /**
- * The rows of a wait for runs. `see` gets each version of their records. With `revision`, as in a deployment, a run of another one
+ * Returns the rows of a wait for runs. `see` gets each version of their records. With `revision`, as in a deployment, a run of another one
  * fails, and so does a run whose task keeps failing to start.
  */
 export function runRows(

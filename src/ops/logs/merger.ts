@@ -42,7 +42,7 @@ export class LogMerger {
   #hasEnded = false;
   #wake = (): void => undefined;
 
-  /** The event precedes all lines that the caller has not taken yet. */
+  /** Queues an event before all lines that the caller has not taken yet. */
   report(event: ReadingEvent): void {
     this.#reports.push(event);
     this.#wake();

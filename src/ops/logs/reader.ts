@@ -86,7 +86,7 @@ export class LogReader {
     return instances.filter((one) => isSelected(subject, one));
   }
 
-  /** Instances that are gone are only asked for if the subject names them, or is a job that has ended. */
+  /** Finds the instances of a subject. Asks for deleted ones only if the subject names them, or is a job that has ended. */
   async #find(subject: LogSubject): Promise<PlacedInstance[]> {
     const { agents, context, merger, mirror, previous } = this.#options;
     const { signal } = context;
@@ -187,7 +187,7 @@ function continued({ follow, grep }: LogQuery, after: string): LogQuery {
   return { follow, after, ...(grep !== undefined && { grep }) };
 }
 
-/** The last attempts of a run's tasks, also if they have ended. */
+/** Returns the last attempts of a run's tasks, also if they have ended. */
 function tasksOf(run: JobRun | undefined): PlacedInstance[] {
   const { service = '', tasks = [] } = run ?? {};
   return tasks.flatMap(({ instance_id, node_id }) =>

@@ -175,7 +175,7 @@ export function startedOf(move: Move, changed: boolean, revision: number): MoveS
   return { kind: 'move', id: `${move.service}/${move.move_id}`, changed, mod_revision: revision, move };
 }
 
-/** The records with a volume of this name or path; else that of `SERVICE/SLOT`, or those of a service. */
+/** Returns the records with a volume of this name or path; else that of `SERVICE/SLOT`, or those of a service. */
 function recordsNamed({ volumes }: ClusterTables, name: string): Volume[] {
   const all = [...volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
   const named = all.filter(({ sources }) => sources.some((source) => overlaps(source, name)));
@@ -242,7 +242,7 @@ export function waitMove(context: OpContext, { move, timeoutMs = forEverMs }: { 
   return waitRows(context, moveRows(context, [move]), timeoutMs);
 }
 
-/** `moves`: as `SERVICE/MOVE_ID`. */
+/** Returns the rows of a wait for moves, which are named `SERVICE/MOVE_ID`. */
 export function moveRows(context: OpContext, moves: readonly string[], until: 'ended' | 'switched' = 'ended'): Rows {
   const watched = movePrefixes(context);
   const read = tableReader(context.clusterId, watched);
@@ -266,7 +266,7 @@ export function moveRows(context: OpContext, moves: readonly string[], until: 'e
   return { rows, watched };
 }
 
-/** How much of the data of these moves is copied, from 0 to 1. */
+/** Returns how much of the data of these moves is copied, from 0 to 1. */
 export function shareOf(moves: readonly MoveView[]): number {
   const copied = ({ bytes = 0, copied_bytes: part = 0, pass = 1, stopped_at: stoppedAt }: MoveView): number =>
     stoppedAt || pass > 1 ? bytes : Math.min(part, bytes);

@@ -127,7 +127,7 @@ async function startRestore(
   return { service: name, moves: started, revision };
 }
 
-/** `areAll`: a previous revision must find no slot with newer data. */
+/** Returns the slots to restore. `areAll`: all of them, as a previous revision must find no slot with newer data. */
 function slotsOf({ backups, volumes }: ClusterTables, { name }: Service, named: string | undefined, areAll: boolean): number[] {
   const known = [...((volumes.get(name) ?? backups.get(name))?.keys() ?? [])].map(Number).sort((a, b) => a - b);
   if (named !== undefined && !(areAll && known.some((slot) => slot !== Number(named)))) return [Number(named)];

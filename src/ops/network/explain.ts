@@ -57,7 +57,7 @@ export async function explainPolicy(
   return explainCall(context, input, await listKind(context, 'policy'));
 }
 
-/** As `explainPolicy`, with policies that are read already. */
+/** Explains a call as `explainPolicy` does, with policies that are read already. */
 export async function explainCall(
   context: OpContext,
   input: { source: string; target: string },
@@ -130,7 +130,7 @@ function hasLocalPorts(service: Service): boolean {
   return hasEveryPort(service) || [calledProtocolOf(service), ...extraPortsOf(service).map((one) => one.protocol)].includes('tcp');
 }
 
-/** The node with all ready instances of the target, if the source runs there too. */
+/** Returns the node with all ready instances of the target, if the source runs there too. */
 async function sharedNode(context: OpContext, source: string, target: string): Promise<Node | undefined> {
   const instancesOf = async (service: string): Promise<ServiceInstance[]> => await readRecords(context, 'instance', [service]);
   const [callers, called] = await Promise.all([instancesOf(source), instancesOf(target)]);

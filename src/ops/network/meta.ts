@@ -5,7 +5,7 @@ import { nextStep } from '#model/explain/advice.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { entryOf, readOne } from '#ops/store/read.ts';
 
-/** Throws `not_found` if the record is missing or invalid. */
+/** Reads the cluster's record. Throws `not_found` if the record is missing or invalid. */
 export async function readMeta(context: OpContext): Promise<ClusterMeta> {
   const cluster = await readOne(context, 'cluster', []);
   const meta = cluster && (entryOf(cluster)?.record as ClusterMeta | undefined);

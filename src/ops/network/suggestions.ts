@@ -61,13 +61,13 @@ export async function readSuggestions(
   });
 }
 
-/** The policies in the store after others are written. */
+/** Returns the policies in the store after others are written. */
 export async function policiesWith(context: OpContext, written: readonly MTLSPolicy[]): Promise<MTLSPolicy[]> {
   const existing = await readRecords(context, 'policy');
   return [...new Map([...existing, ...written].map((policy) => [policy.policy_id, policy])).values()];
 }
 
-/** Nodes that may have missed callers, as a sentence; undefined if there are none. */
+/** Returns the nodes that may have missed callers, as a sentence; undefined if there are none. */
 export function describeIncomplete({ incomplete }: Suggestions): string | undefined {
   if (incomplete.length === 0) return undefined;
   const nodes = incomplete.map(({ node, services }) => `${node} (${services.join(', ')})`).join(', ');

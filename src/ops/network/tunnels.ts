@@ -95,7 +95,7 @@ export class Tunnels<Channel> {
     return this.#withInstance((nodeId, request) => this.#options.agents.checkTunnel(nodeId, request, signal), port, signal);
   }
 
-  /** A channel for one connection. `port`: undefined for that of the service. */
+  /** Opens a channel for one connection. `port`: undefined for that of the service. */
   open(port: number | undefined, signal: AbortSignal): Promise<Channel> {
     return this.#withInstance((nodeId, request) => this.#options.agents.openTunnel(nodeId, request, signal), port, signal);
   }
@@ -129,7 +129,7 @@ export class Tunnels<Channel> {
     throw last ?? this.#noInstance();
   }
 
-  /** An instance that the operator has named is used in any state. */
+  /** Returns the ready instances, or the one that the operator has named, in any state. */
   #candidates(): ServiceInstance[] {
     const { destination, instances } = this.#options;
     const { instance } = destination;

@@ -148,7 +148,7 @@ function revisionOf(found: Found): number {
   return found.ok ? found.entry.modRevision : found.invalid.modRevision;
 }
 
-/** `closed`: the tokens and approvals for this id that were revoked. */
+/** Returns the warnings after a deletion. `closed`: the tokens and approvals for this id that were revoked. */
 function warningsAfter(node: string, closed: readonly string[], alive: boolean): string[] {
   const warnings: string[] = [];
   if (closed.length > 0) warnings.push(`no machine can join as node/${node} any more with ${closed.join(', ')}`);

@@ -11,7 +11,7 @@ import { count } from '#model/core/count.ts';
 
 const shown = 3;
 
-/** The state of a drain, with what is left on the node. `nodeKey`: the key of its record, which may be invalid. */
+/** Returns the state of a drain, with what is left on the node. `nodeKey`: the key of its record, which may be invalid. */
 export function drainProgress(tables: ClusterTables, nodeId: string, nodeKey: string): Progress {
   const node = tables.nodes.get(nodeId)?.record;
   if (!node && tables.invalid.has(nodeKey)) return { state: 'waiting', text: 'its record is invalid: fix it to continue' };

@@ -66,7 +66,7 @@ export async function drainNode(
   return started;
 }
 
-/** Without `settings`, a drain that is under way keeps its own. */
+/** Starts the drain of a node. Without `settings`, a drain that is under way keeps its own. */
 export async function startDrain(
   context: OpContext,
   input: { node: string; force?: boolean },

@@ -76,7 +76,7 @@ export async function createToken(context: OpContext, options: TokenOptions): Pr
   };
 }
 
-/** An id in use is no error, because the token may be for later. */
+/** Returns warnings if the id is in use. That is no error, because the token may be for later. */
 async function warningsAbout(context: OpContext, node: string, replace: boolean): Promise<string[]> {
   const { alive, certified } = await readClaimedNode(context, node);
   const warnings: string[] = [];

@@ -52,7 +52,7 @@ interface Records {
   manifests: Manifest[];
 }
 
-/** With the records that their databases need. `jobs`: those that create them. */
+/** Parses the documents, and adds the records that their databases need. `jobs`: those that create the databases. */
 async function readDocuments(
   context: SecretsContext,
   sources: readonly Source[],

@@ -28,7 +28,7 @@ export interface ListedRecord {
   record: Record<string, unknown>;
 }
 
-/** A stored record as operations return it. */
+/** Returns a stored record as operations return it. */
 export function listed(found: Found): ListedRecord {
   const { key } = found.ok ? found.entry : found.invalid;
   const { lease = '0', unknown = [] } = entryOf(found) ?? {};

@@ -75,12 +75,12 @@ async function currentVersion(context: OpContext, { name, scope }: SecretId): Pr
   return found?.ok && found.kind === 'secret' ? found.entry.record.versions[0]?.version : undefined;
 }
 
-/** A secret as the results of operations name it. */
+/** Returns a secret as the results of operations name it. */
 export function recordOfSecret({ clusterId }: OpContext, id: SecretId): Pick<Written, 'kind' | 'id' | 'key'> {
   return { kind: 'secret', id: secretName(id), key: keyOf(clusterId, 'secret', id.scope, id.name) };
 }
 
-/** As `previewChanges`, with the secrets first. */
+/** Previews the changes as `previewChanges` does, with the secrets first. */
 export async function previewSecrets(context: OpContext, { changes, values }: SecretsPlan, consent: Consent): Promise<Preview> {
   const preview = await previewChanges(context, changes.filter(isDue), consent);
   const secrets = values.map(({ current, version, ...id }): PlannedChange => {
@@ -106,5 +106,5 @@ export async function writeSecrets(
   return [...stored, ...(await writeChanges(context, changes, consent, grants))];
 }
 
-/** A service that has the version already may lack its grant for another reason. */
+/** Checks whether a change is to be written. A service that has the version already may lack its grant for another reason. */
 const isDue = ({ manifest, verdict }: Change): boolean => verdict !== 'unchanged' || !manifest.isStored;

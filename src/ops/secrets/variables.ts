@@ -2,7 +2,7 @@
 import type { Run, SecretUse } from '#model/core/generated.ts';
 import { listedVariables } from '#model/secrets/secrets.ts';
 
-/** The run spec with the values of `variables` in place of their fingerprints. Throws as `read` and `listedVariables`. */
+/** Returns the run spec with the values of `variables` in place of their fingerprints. Throws as `read` and `listedVariables`. */
 export async function revealVariables(run: Run, read: (use: SecretUse) => Promise<Buffer>): Promise<Run> {
   if (!run.secrets) return run;
   const secrets: SecretUse[] = [];

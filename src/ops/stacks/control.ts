@@ -56,7 +56,7 @@ export async function* stackVariables(
   });
 }
 
-/** Those with permanent instances. Throws `invalid_argument` if another one is named. */
+/** Selects the services with permanent instances. Throws `invalid_argument` if another one is named. */
 async function* selectPermanent(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const selected = yield* selectServices(context, part);
   const others = selected.filter(({ kind, run }) => !run || kind === 'job');

@@ -99,7 +99,7 @@ export async function* convertBundle(
   return documents.map(({ mod_revision: _none, ...document }) => document);
 }
 
-/** Without ports, a service needs no protocol either. */
+/** Returns the document of a service. One without ports needs no protocol either. */
 function serviceDocument(record: Service): Record<string, unknown> {
   const document = documentOf('service', { record, modRevision: 0 });
   const { ports: _ports, protocol: _protocol, ...portless } = document;

@@ -58,7 +58,7 @@ export async function* deleteStack(
   return [...records, ...places];
 }
 
-/** Data of other services in the same volumes or directories of a node. */
+/** Lists the data of other services in the same volumes or directories of a node. */
 function sharedWithOthers(kept: readonly Volume[], all: readonly Volume[]): string[] {
   const others = all.filter((other) => !kept.includes(other));
   return others.flatMap(({ node_id: node, service, slot, sources }) => {

@@ -292,7 +292,7 @@ function refuseUnseenImages(changes: readonly Change[], grants: readonly GrantCh
   }
 }
 
-/** Jobs start before the services that wait for them change: these would otherwise start after a run of the previous revision. */
+/** Writes the changes. Jobs start before the services that wait for them change, or these would start after a run of the old revision. */
 async function* write(
   context: OpContext,
   changes: readonly Change[],

@@ -18,13 +18,13 @@ import type { MessageEvent } from '#ops/core/stream.ts';
 
 /** The directories and files of the machine with the compose files, by absolute path. */
 export interface LocalDirectories {
-  /** Throws `invalid_argument` if it is unreadable or too large. */
+  /** Measures the archive of a directory. Throws `invalid_argument` if it is unreadable or too large. */
   measure(path: string): Promise<Omit<VolumeArchive, 'volume'>>;
-  /** The archive that `measure` describes, unless the files have changed. */
+  /** Reads the archive that `measure` describes, unless the files have changed. */
   read(path: string): AsyncIterable<Uint8Array>;
-  /** False if that is unknown, as on a disk that is not mounted. */
+  /** Checks whether a path is missing; false if that is unknown, as on a disk that is not mounted. */
   isMissing(path: string): Promise<boolean>;
-  /** Names of the running containers that may write to it. */
+  /** Returns the names of the running containers that may write to a path. */
   writers(path: string): Promise<string[]>;
 }
 
@@ -142,7 +142,7 @@ function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<st
   }
 }
 
-/** A node that gets no archive causes a warning: only instances there wait for it. */
+/** Sends the archives to their nodes. A node that gets none causes a warning: only instances there wait for it. */
 export async function* sendDirectories(context: StackContext, transfers: readonly Transfer[]): AsyncGenerator<MessageEvent> {
   for (const { archive, name, nodes, path } of transfers) {
     const problems = await withAgents(context, async (agents) => {

@@ -25,7 +25,7 @@ export async function listStacks(context: OpContext): Promise<StackSummary[]> {
   });
 }
 
-/** The state of the service that most needs attention. */
+/** Returns the state of the service that most needs attention. */
 function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
   return (['failed', 'waiting', 'stopped'] as const).find((state) => states.some((one) => one.state === state)) ?? 'ready';
 }
@@ -55,7 +55,7 @@ export async function listServices(context: OpContext, only: { stack?: string; s
   });
 }
 
-/** Whether a service is ready or completed, or a job has succeeded. */
+/** Checks whether a service is ready or completed, or a job has succeeded. */
 function isDone({ state }: ServiceState): boolean {
   return state === 'ready' || state === 'completed' || state === 'succeeded';
 }

@@ -79,7 +79,7 @@ async function readFacts(context: SecretsContext, changes: readonly Change[], { 
   return facts;
 }
 
-/** By service. A controller asks, because only it has the logins. */
+/** Returns the registries' answers by service. A controller asks them, because only it has the logins. */
 async function askRegistries(context: SecretsContext, stack: string, tags: readonly ServiceTag[]): Promise<Map<string, ImageAnswer>> {
   if (tags.length === 0) return new Map();
   const answers = await withSecrets(context, (secrets) => secrets.digestsOf(stack, tags)).catch((thrown: unknown) => {

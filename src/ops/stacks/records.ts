@@ -17,7 +17,7 @@ function stackOf(found: Found): string | undefined {
   return (entryOf(found)?.record as Service | MTLSPolicy | undefined)?.stack;
 }
 
-/** The services of each stack. Throws `invalid_argument` if the cluster does not exist. */
+/** Returns the services of each stack. Throws `invalid_argument` if the cluster does not exist. */
 export async function servicesByStack(context: OpContext): Promise<Map<string, Found[]>> {
   const services = await listKind(context, 'service');
   if (services.length === 0) await checkExists(context);
@@ -47,7 +47,7 @@ export async function* readStack(context: OpContext, name: string): AsyncGenerat
   return { services: services.filter(ofStack), policies: policies.filter((one) => ofStack(one) || leadsHere(one)) };
 }
 
-/** As readStack, but throws `not_found` if there is no such stack. */
+/** Reads a stack as `readStack` does, but throws `not_found` if there is none. */
 export async function* findStack(context: OpContext, name: string): AsyncGenerator<MessageEvent, StackRecords> {
   const found = yield* readStack(context, name);
   if (found.services.length + found.policies.length > 0) return found;

@@ -50,7 +50,7 @@ export async function protectValues(
   });
 }
 
-/** No service gets a value before its record names the version. Throws as `protectValues`. */
+/** Stores the secrets. No service gets a value before its record names the version. Throws as `protectValues`. */
 export async function putSecrets(context: SecretsContext, stack: string, secrets: readonly PlannedSecret[]): Promise<void> {
   if (secrets.length === 0) return;
   await withController(context, stack, async (port) => {
@@ -69,7 +69,7 @@ function withController<R>(context: SecretsContext, stack: string, use: (port: S
   });
 }
 
-/** The names of the stack's secrets. */
+/** Returns the names of the stack's secrets. */
 export async function secretNames(context: OpContext, stack: string): Promise<string[]> {
   return (await listKind(context, 'secret', [stack])).flatMap((one) => (entryOf(one)?.record as Secret | undefined)?.name ?? []);
 }

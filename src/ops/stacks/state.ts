@@ -28,7 +28,7 @@ export interface ServiceState {
   published?: string[];
 }
 
-/** The states of the valid services, in the same order, without the jobs of `run`. */
+/** Returns the states of the valid services, in the same order, without the jobs of `run`. */
 export async function readStates(context: OpContext, services: readonly Found[]): Promise<ServiceState[]> {
   const [statuses, instances, runs, nodes, endpoints] = await Promise.all([
     byService(context, 'service-status'),

@@ -25,7 +25,7 @@ export async function retryOnConflict<T>(act: () => Promise<T>): Promise<T> {
 /** An act for the audit log; `commitAudited` adds the operator as the actor. */
 export type OwnAct = Omit<Act, 'actor' | 'result'>;
 
-/** The act of writing a record. `before`: its current text; undefined if it does not exist. */
+/** Returns the audit entry for a write. `before`: the record's current text; undefined if it does not exist. */
 export function changeOf({ clusterId }: OpContext, { key, value }: Write, before: string | undefined): OwnAct {
   const parsed = parseKey(clusterId, key);
   if (parsed?.kind === 'grant') return grantAct(nameOf('grant', Object.values(parsed.ids)), fieldsIn(before), value);
@@ -36,7 +36,7 @@ export function changeOf({ clusterId }: OpContext, { key, value }: Write, before
   };
 }
 
-/** Names each access by itself, and also at a renewal: the text of a whole list would be cut. */
+/** Returns the audit entry for a grant. It names each access by itself, even at a renewal: the text of a whole list would be cut. */
 function grantAct(subject: string, before: unknown, value: string | undefined): OwnAct {
   const [had, has] = [before, fieldsIn(value)].map((fields) => {
     const { access, granted_at: _at, granted_by: _by, service: _service, ...terms } = isObject(fields) ? fields : {};
@@ -51,7 +51,6 @@ function grantAct(subject: string, before: unknown, value: string | undefined): 
   return { action: value === undefined ? 'host_access_revoked' : 'host_access_granted', subject, changed };
 }
 
-/** An invalid record may have any text. */
 function fieldsIn(text = '{}'): unknown {
   try {
     return JSON.parse(text);

@@ -27,7 +27,7 @@ export function differences(before: unknown, after: unknown, path = '$'): Differ
   return [{ path, ...(before !== undefined && { before }), ...(after !== undefined && { after }) }];
 }
 
-/** One line: `$.replicas: 3 → 5`. Passwords in variables are hidden, because logs of a pipeline keep them. */
+/** Formats one line: `$.replicas: 3 → 5`. Passwords in variables are hidden, because logs of a pipeline keep them. */
 export function describeDifference({ path, ...difference }: Difference): string {
   const [, variable] = /^\$\.run\.secrets\[\d+\]\.variables(?:\.|(?=\[))(.+)/.exec(path) ?? [];
   const verb = 'before' in difference ? ('after' in difference ? 'changed' : 'removed') : 'added';
@@ -48,7 +48,7 @@ function listedIn(part: unknown, isVariables: boolean): string[] {
   return isObject(part) ? (isVariables ? Object.keys(part) : listedIn(part['variables'], true)) : [];
 }
 
-/** `variable`: the name of the environment variable with this value. */
+/** Hides what looks like a password. `variable`: the name of the environment variable with this value. */
 function withoutPasswords(value: unknown, variable?: string, isEnv = false): unknown {
   if (typeof value === 'string' && variable !== undefined)
     return /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL/i.test(variable) ? '(hidden)' : value.replace(/(:\/\/[^:/@\s]*:)[^/\s]+@/g, '$1(hidden)@');

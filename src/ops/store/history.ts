@@ -7,7 +7,7 @@ import type { OpContext } from '#ops/core/context.ts';
 /** Limit of invalid versions to skip in the search for a valid one. */
 const looksBack = 16;
 
-/** The last valid version of a record before `modRevision`. */
+/** Returns the last valid version of a record before `modRevision`. */
 export async function lastReadable(
   context: OpContext,
   key: string,
@@ -22,7 +22,7 @@ export async function lastReadable(
   return undefined;
 }
 
-/** The record at an earlier revision; undefined if it did not exist or the store has compacted it. */
+/** Returns the record at an earlier revision; undefined if it did not exist or the store has compacted it. */
 export async function previousRecord({ store, clusterId }: OpContext, key: string, revision: number): Promise<ParsedEntry | undefined> {
   try {
     const { kvs } = await store.list(key, { revision });

@@ -19,7 +19,7 @@ export function findKind(name: string): Kind | undefined {
   return byName.get(name.toLowerCase());
 }
 
-/** As findKind, but throws for an unknown name and suggests the nearest one. */
+/** Returns the kind with this name, as `findKind` does, but throws for an unknown name and suggests the nearest one. */
 export function kindOf(name: string, where?: string): Kind {
   const kind = findKind(name);
   if (kind) return kind;
@@ -30,22 +30,22 @@ export function kindOf(name: string, where?: string): Kind {
   });
 }
 
-/** The `kind` of a document: the schema title if it is unique, else the name of the kind. */
+/** Returns the `kind` of a document: the schema title if it is unique, else the name of the kind. */
 export function documentKind(kind: Kind): string {
   return findKind(kinds[kind].title) === kind ? kinds[kind].title : kind;
 }
 
-/** Whether a name means jobs: services that run to completion. */
+/** Checks whether a name means jobs: services that run to completion. */
 export function isJobName(name: unknown): boolean {
   return typeof name === 'string' && /^jobs?$/i.test(name);
 }
 
-/** Whether operators write the records of this kind. */
+/** Checks whether operators write the records of this kind. */
 export function isOperatorKind(kind: Kind): boolean {
   return kinds[kind].operator;
 }
 
-/** The program that writes records of a kind, for messages. */
+/** Returns the program that writes records of a kind, for messages. */
 export function writerOf(kind: Kind): string {
   if (['liveness', 'node-report', 'instance-report', 'job-output', 'calls', 'tls-report', 'order-report'].includes(kind))
     return 'the agent';
@@ -72,7 +72,7 @@ export function refuseSecrets(kind: Kind): void {
   });
 }
 
-/** As kindOf, but without `force` throws `unsupported` for a kind that only programs write. `verb` is for the message. */
+/** Parses a kind, and without `force` throws `unsupported` for one that only programs write. `verb` is for the message. */
 export function writableKind(name: string, force: boolean | undefined, verb: 'write' | 'edit'): Kind {
   const kind = kindOf(name);
   refuseSecrets(kind);
@@ -99,25 +99,25 @@ export function parseIds(kind: Kind, argument: string): string[] {
   return ids;
 }
 
-/** The format of a kind's ids: `SERVICE/INSTANCE_ID`. */
+/** Returns the format of a kind's ids: `SERVICE/INSTANCE_ID`. */
 export function idsFormat(kind: Kind): string {
   const fields = idFields(kind);
   return fields.length === 0 ? 'no id: there is one per cluster' : fields.map((field) => field.toUpperCase()).join('/');
 }
 
-/** As parseIds, but throws if the argument does not identify a single record. */
+/** Parses ids as `parseIds` does, but throws if the argument does not identify a single record. */
 export function parseWholeIds(kind: Kind, argument: string): string[] {
   const ids = parseIds(kind, argument);
   if (ids.length === idFields(kind).length) return ids;
   throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is an incomplete ${kind} id`, { expected: idsFormat(kind) });
 }
 
-/** The id of one record from a text such as `web` or `service/web`. Throws `invalid_argument`. */
+/** Returns the id of one record from a text such as `web` or `service/web`. Throws `invalid_argument`. */
 export function idOf(kind: Kind, argument = ''): string {
   return parseWholeIds(kind, argument).join('/');
 }
 
-/** The name of a record in messages: `service/creditservice`. */
+/** Returns the name of a record in messages: `service/creditservice`. */
 export function nameOf(kind: Kind, ids: readonly string[]): string {
   return [kind, ...ids].join('/');
 }

@@ -2,7 +2,7 @@
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Known, Unknown } from '#plan/core/finding.ts';
 
-/** The result of `ask`, or why it failed. Throws internal errors. */
+/** Returns the result of `ask`, or why it failed. Throws internal errors. */
 export async function known<T>(ask: () => Promise<T> | T): Promise<Known<T>> {
   try {
     return { value: await ask() };

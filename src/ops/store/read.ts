@@ -31,7 +31,7 @@ export async function checkExists({ store, clusterId }: OpContext): Promise<void
 
 type Reader = Pick<OpContext, 'clusterId' | 'giveWay' | 'store'>;
 
-/** All records of a kind, or those below the given ids, sorted by key. */
+/** Lists all records of a kind, or those below the given ids, sorted by key. */
 export async function listKind(context: Reader, kind: Kind, ids: readonly string[] = []): Promise<Found[]> {
   const { store, clusterId } = context;
   if (isReportedKind(kind)) return listReported(context, kind, ids);
@@ -49,7 +49,7 @@ function isAmong(found: Found, kind: Kind, ids: readonly string[]): boolean {
   return kindOfFound(found) === kind && ids.every((id, at) => idsOfFound(found)[at] === id);
 }
 
-/** The records among these values, which must include the run specs of their assignments. Thousands of them do not block the event loop. */
+/** Parses these values, which must include the run specs of their assignments. Thousands of them do not block the event loop. */
 export async function parseAll({ clusterId, giveWay }: Reader, kvs: readonly KeyValue[]): Promise<Found[]> {
   const all: Found[] = [];
   for (const kv of kvs) {
@@ -86,7 +86,7 @@ export async function readRecord<K extends Kind>(context: Reader, kind: K, ids: 
   return found?.ok ? (found.entry.record as RecordByKind[K]) : undefined;
 }
 
-/** One record; undefined if it does not exist. */
+/** Reads one record; undefined if it does not exist. */
 export async function readOne(
   context: Pick<OpContext, 'clusterId' | 'store'>,
   kind: Kind,
@@ -113,7 +113,7 @@ export async function findRecords(context: OpContext, kind: Kind, ids: readonly 
   throw notFound(context, kind, ids, all);
 }
 
-/** The `not_found` error for a record, with the nearest id among `among`. `ifNone`: the advice if `among` is empty. */
+/** Returns the `not_found` error for a record, with the nearest id among `among`. `ifNone`: the advice if `among` is empty. */
 export function notFound(
   { clusterId }: OpContext,
   kind: Kind,
@@ -129,22 +129,22 @@ export function notFound(
   });
 }
 
-/** The kind of a record, valid or not. */
+/** Returns the kind of a record, valid or not. */
 export function kindOfFound(found: Found): Kind {
   return found.ok ? found.kind : found.invalid.kind;
 }
 
-/** The ids in a record's key, in their order. */
+/** Returns the ids in a record's key, in their order. */
 export function idsOfFound(found: Found): string[] {
   return Object.values(found.ok ? found.ids : found.invalid.ids);
 }
 
-/** The entry of a valid record, typed for code that handles all kinds alike. */
+/** Returns the entry of a valid record, typed for code that handles all kinds alike. */
 export function entryOf(found: Found): Entry<AnyRecord> | undefined {
   return found.ok ? found.entry : undefined;
 }
 
-/** An entry as a document: `kind`, the fields in the order of the schema, and the mod_revision of the read. */
+/** Returns an entry as a document: `kind`, the fields in the order of the schema, and the mod_revision of the read. */
 export function documentOf(kind: Kind, entry: Pick<Entry<AnyRecord>, 'record' | 'modRevision'>): Record<string, unknown> {
   const fields = entry.record as unknown as Record<string, unknown>;
   const order = Object.keys(schemaOf(kind).properties ?? {});
@@ -157,19 +157,19 @@ export function documentOf(kind: Kind, entry: Pick<Entry<AnyRecord>, 'record' | 
   return document;
 }
 
-/** The inverse of `documentOf`, for reading fields: the result keeps `mod_revision`, and the `kind` of other documents. */
+/** Reverses `documentOf`, for reading fields: the result keeps `mod_revision`, and the `kind` of other documents. */
 export function recordOfDocument<K extends Kind>(kind: K, document: object): RecordByKind[K] {
   if (kind !== 'service') return document as RecordByKind[K];
   const { kind: title, ...fields } = document as Record<string, unknown>;
   return (title === 'Job' ? { ...fields, kind: 'job' } : fields) as unknown as RecordByKind[K];
 }
 
-/** The document that is printed for an invalid record. */
+/** Returns the document that is printed for an invalid record. */
 export function invalidDocument({ kind, key, modRevision, problems, text }: InvalidRecord): Record<string, unknown> {
   return { kind: documentKind(kind), key, invalid: true, problems, ...(text !== undefined && { text }), mod_revision: modRevision };
 }
 
-/** The document of a record, valid or not. */
+/** Returns the document of a record, valid or not. */
 export function printable(found: Found): Record<string, unknown> {
   return found.ok ? documentOf(found.kind, found.entry) : invalidDocument(found.invalid);
 }

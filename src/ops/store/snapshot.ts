@@ -10,7 +10,7 @@ import { memoryOfRecords } from '#plan/explain/why/why.ts';
 import { holdCluster, type OpContext } from '#ops/core/context.ts';
 import { parseAll } from './read.ts';
 
-/** All records of the cluster, as they are stored and parsed. */
+/** Reads all records of the cluster, as they are stored and parsed. */
 export function readCluster(context: OpContext): Promise<{ kvs: KeyValue[]; revision: number; all: ParsedEntry[] }> {
   return holdCluster(context, async () => {
     const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
@@ -18,7 +18,7 @@ export function readCluster(context: OpContext): Promise<{ kvs: KeyValue[]; revi
   });
 }
 
-/** `leader`: the value of the leader key. */
+/** Reads the cluster as the planner's snapshot. `leader`: the value of the leader key. */
 export async function readSnapshot(
   context: OpContext,
 ): Promise<{ all: ParsedEntry[]; snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {

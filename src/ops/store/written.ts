@@ -20,7 +20,7 @@ export interface Written {
   notes?: string[];
 }
 
-/** Whether every record has its desired state. */
+/** Checks whether every record has its desired state. */
 export function isComplete(records: readonly Written[]): boolean {
   return records.every(({ error }) => error === undefined);
 }

@@ -145,7 +145,7 @@ export async function putWebOn(context: OpContext, ...nodeIds: string[]): Promis
   }
 }
 
-/** A line that an app wrote `ms` after 1970, which is also its position. */
+/** Returns a line that an app wrote `ms` after 1970, which is also its position. */
 export function lineAt(ms: number, text: string): LogItem {
   return { time: new Date(ms).toISOString(), text, at: String(ms) };
 }

@@ -16,7 +16,7 @@ export interface TestOpContext extends SecretsContext {
   clock: SimulatedClock;
 }
 
-/** A cluster `demo` without records. */
+/** Creates a cluster `demo` without records. */
 export function opContext(): TestOpContext {
   const clock = new SimulatedClock(Date.UTC(2026, 11, 1));
   const memory = new MemoryStore(clock);

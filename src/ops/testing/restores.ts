@@ -8,7 +8,7 @@ import { putAs, type TestOpContext } from './context.ts';
 
 const [service, at] = ['notes', '2026-12-01T00:00:00Z'];
 
-/** It has revision 2, and its data is on the node `home`. `previous`: more of revision 1. */
+/** Writes the service with revision 2, and its data on the node `home`. `previous`: more of revision 1. */
 export async function putUpdatedService(context: TestOpContext, previous: Run = {}): Promise<void> {
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: at });
   await putAs(context, keyOf('demo', 'node', 'home'), { node_id: 'home', ip: '10.0.1.1' });

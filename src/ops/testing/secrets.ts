@@ -9,7 +9,7 @@ import { Vault } from '#store/secrets/vault.ts';
 const key = masterKeyOf();
 const guard = { key: 'absent', modRevision: 0 };
 
-/** The vault of a test cluster. */
+/** Returns the vault of a test cluster. */
 export function vaultOf(context: OpContext): Vault {
   return new Vault({ ...context, keys: { current: () => Promise.resolve({ key, guard }), find: () => Promise.resolve(key) } });
 }

@@ -64,7 +64,7 @@ export async function readVolumes(context: OpContext, agents: Agents): Promise<V
   return { rows: volumeRows(tables, reports), tables, problems };
 }
 
-/** Throws `not_found` if there is none, and `api_unreachable` if a node that has not answered may have it. */
+/** Returns the rows of a volume. Throws `not_found` if there is none, and `api_unreachable` if a silent node may have it. */
 export function rowsNamed({ problems, rows }: Pick<Volumes, 'problems' | 'rows'>, name: string): VolumeRow[] {
   const found = rows.filter(({ volume }) => volume === name);
   if (found.length > 0) return found;

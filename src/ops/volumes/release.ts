@@ -40,7 +40,7 @@ async function describeFiles(context: OpContext, volume: Volume, released: Reado
   return `the files in ${volume.sources.join(', ')} stay on ${volume.node_id}; ${next}`;
 }
 
-/** The data of other services on the node in the same volumes, as `service/slot`, without those in `released`. */
+/** Returns the data of other services on the node in the same volumes, as `service/slot`, without those in `released`. */
 async function sharingWith(
   context: OpContext,
   { node_id: node, service: own, sources }: Volume,

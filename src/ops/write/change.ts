@@ -33,12 +33,12 @@ export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'no
   differences: Difference[];
 }
 
-/** A change as the planning of grants reads it. */
+/** Returns a change as the planning of grants reads it. */
 export function subjectOf({ base, isValid, manifest: { isStored = false, key, kind, supplied = [] }, record }: Change): Subject {
   return { kind, key, record, before: isValid ? base : undefined, isStored, supplied };
 }
 
-/** The plain data of a change. */
+/** Returns the plain data of a change. */
 export function plannedOf({ manifest: { kind, ids, key }, verdict, differences, notes }: Change): PlannedChange {
   return { kind, id: ids.join('/'), key, action: verdict, differences, ...(notes.length > 0 && { notes }) };
 }

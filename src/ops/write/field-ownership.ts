@@ -186,7 +186,7 @@ export function completed(kind: Kind, fields: Fields, nowMs: number): Fields {
 }
 
 /**
- * The operator's fields of a record: a concurrent change to them is a conflict. With a `document`, those that it would replace: the
+ * Returns the operator's fields of a record: a concurrent change to them is a conflict. With a `document`, those that it would replace: the
  * controller may fill in others, such as a node's `arch`.
  */
 export function operatorPart(kind: Kind, record: AnyRecord, facts: WriteFacts, document?: AnyRecord): Fields {

@@ -37,7 +37,7 @@ export class GrantRecords {
     this.#pending = pending;
   }
 
-  /** The stored records of a kind, also invalid ones; with `service`, only its own. */
+  /** Returns the stored records of a kind, also invalid ones; with `service`, only its own. */
   async stored(kind: Kind, service?: string): Promise<Found[]> {
     const all = this.#lists.get(kind) ?? listKind(this.#context, kind);
     this.#lists.set(kind, all);
@@ -47,14 +47,14 @@ export class GrantRecords {
     });
   }
 
-  /** The valid records of a kind, with the pending ones; with `service`, only its own. */
+  /** Returns the valid records of a kind, with the pending ones; with `service`, only its own. */
   async valid<K extends Kind>(kind: K, service?: string): Promise<RecordByKind[K][]> {
     const stored = (await this.stored(kind, service)).flatMap((found) => entryOf(found) ?? []);
     const pending = this.#pending.filter((one) => one.kind === kind && (service === undefined || serviceOf(one) === service));
     return [...new Map([...stored, ...pending].map(({ key, record }) => [key, record])).values()] as RecordByKind[K][];
   }
 
-  /** What is reserved once the pending services have their grants. Only an operator's change frees a granted alias. */
+  /** Returns what is reserved once the pending services have their grants. Only an operator's change frees a granted alias. */
   reserved(): Promise<Reserved> {
     return (this.#reserved ??= this.valid('grant').then(async (grants) => {
       const stored = reservedBy(grants);
@@ -63,7 +63,7 @@ export class GrantRecords {
     }));
   }
 
-  /** The grants as they count for the pending services. */
+  /** Returns the grants as they count for the pending services. */
   grants(): Promise<Grant[]> {
     return (this.#grants ??= this.valid('grant').then((grants) => grantsDuring(grants, this.#services(), this.#laterRevisions)));
   }
@@ -82,7 +82,7 @@ export class GrantRecords {
     return { reserved, revisions: [], registered };
   }
 
-  /** The versions in `after` that this person neither supplies now nor has set. */
+  /** Returns the versions in `after` that this person neither supplies now nor has set. */
   async othersSecrets(after: Service, before: Service | undefined, supplied: readonly SecretVersionId[]): Promise<OthersSecret[]> {
     const used = new Map(secretsOf(after).flatMap(({ version, ...id }) => (version === undefined ? [] : [[version, id] as const])));
     const secrets = used.size === 0 ? [] : await this.valid('secret');
@@ -105,7 +105,7 @@ export class GrantRecords {
     };
   }
 
-  /** Whether the store lets this person write grants. */
+  /** Checks whether the store lets this person write grants. */
   mayGrant(): Promise<boolean> {
     const { clusterId, store } = this.#context;
     return (this.#mayGrant ??= testWrite(store, [keyOf(clusterId, 'grant', 'any')]).then(
@@ -118,7 +118,7 @@ export class GrantRecords {
   }
 }
 
-/** The service that a record belongs to; undefined if it belongs to none. */
+/** Returns the service that a record belongs to; undefined if it belongs to none. */
 export function serviceOf({ kind, record }: Omit<Pending, 'key'>): string | undefined {
   return kind === 'service' ? (record as Service).name : (record as { service?: string }).service;
 }

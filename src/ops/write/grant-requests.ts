@@ -35,7 +35,7 @@ export class GrantNeeded extends PhotonError {
   readonly requests: readonly AccessRequest[];
   readonly mayGrant: boolean;
 
-  /** `command`: grants it, if this operation can't. */
+  /** `command` grants the access, if this operation can't. */
   constructor(requests: readonly AccessRequest[], mayGrant: boolean, command?: string) {
     const names = requests.map(({ service }) => service).join(', ');
     const isSameAccess = requests.every(({ access, granted }) => access.length === granted.length);

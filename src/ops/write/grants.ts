@@ -113,7 +113,7 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
   return plan;
 }
 
-/** The instances of another service would stop if a grant reserved what it uses. A deployer may have written it, so it is never granted along. */
+/** Throws if a grant would reserve what another service uses, and so stop it. A deployer may have written that one, so it gets no grant. */
 async function checkOthers(records: GrantRecords, own: readonly string[]): Promise<void> {
   // The same listing as for `after`: another operator may write a grant between two.
   const stored = (await records.stored('grant')).flatMap((found) => (entryOf(found)?.record as Grant | undefined) ?? []);
@@ -138,7 +138,7 @@ async function checkOthers(records: GrantRecords, own: readonly string[]): Promi
   });
 }
 
-/** As `planGrants` and `checkClaims`, and throws `GrantNeeded` unless an operator has confirmed every request. */
+/** Plans the grants after `checkClaims`, and throws `GrantNeeded` unless an operator has confirmed every request. */
 export async function confirmedGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantChange[]> {
   await checkClaims(context, subjects);
   const { changes, mayGrant, requests } = await planGrants(context, subjects, options);
@@ -146,7 +146,7 @@ export async function confirmedGrants(context: OpContext, subjects: readonly Sub
   return changes;
 }
 
-/** Undefined if the subjects of a service have nothing to do with its grant. */
+/** Returns the change of a service as its grant sees it; undefined if its subjects do not affect the grant. */
 async function changeOfService(
   records: GrantRecords,
   name: string,
@@ -170,7 +170,7 @@ async function changeOfService(
   return { change: { grant, before, after, registered, reserved, revisions, isUndo, laterRevisions, othersSecrets }, carrier: carrier.key };
 }
 
-/** No grant goes beyond the policy of a node. Without `host_access`, a policy allows everything. */
+/** Checks the access against the nodes' policies, which no grant goes beyond. Without `host_access`, a policy allows everything. */
 async function checkPolicies(records: GrantRecords, change: ServiceChange): Promise<void> {
   const { access } = requestedWorkload(change.after, change);
   if (access.length === 0) return;
@@ -190,7 +190,7 @@ async function checkPolicies(records: GrantRecords, change: ServiceChange): Prom
   );
 }
 
-/** A Grant document is written as it is, so it must cover its service. */
+/** Throws unless a Grant document covers its service, because it is written as it is. */
 async function checkDocument(records: GrantRecords, change: ServiceChange, own: readonly Subject[]): Promise<void> {
   const { after } = change;
   const gap = gapAfter(change);

@@ -44,7 +44,7 @@ export interface Manifest {
   isStored?: boolean;
 }
 
-/** The manifest of a service or a policy that an operation has made. */
+/** Returns the manifest of a service or a policy that an operation has made. */
 export function manifestOf({ clusterId }: { clusterId: string }, record: Service | MTLSPolicy, where: string): Manifest {
   const [kind, id] = 'policy_id' in record ? (['policy', record.policy_id] as const) : (['service', record.name] as const);
   return { kind, ids: [id], key: keyOf(clusterId, kind, id), name: nameOf(kind, [id]), record, where };
@@ -64,7 +64,7 @@ interface SecretManifest extends Pick<Manifest, 'key' | 'name' | 'where'> {
   content: SecretContent;
 }
 
-/** The records among the documents. Throws as `parseDocuments`. */
+/** Returns the records among the documents. Throws as `parseDocuments`. */
 export function parseManifests(sources: readonly Source[], options: ReadOptions): Manifest[] {
   return parseDocuments(sources, options).manifests;
 }
@@ -204,7 +204,7 @@ function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: 
   return { kind, ids, key, name, record: given, where, ...(readAt !== undefined && { readAt: Number(readAt) }) };
 }
 
-/** The kind from the document or the command line. */
+/** Returns the kind from the document or the command line. */
 function kindIn(fields: Record<string, unknown>, options: ReadOptions, refuse: (message: string) => undefined): Kind | undefined {
   const { expected } = options;
   const named = expected?.kind === 'event' ? undefined : fields['kind'];
@@ -234,7 +234,7 @@ function kindIn(fields: Record<string, unknown>, options: ReadOptions, refuse: (
   return chosen;
 }
 
-/** The ids from the command line, else from the record. */
+/** Returns the ids from the command line, else from the record. */
 function idsIn(kind: Kind, record: Record<string, unknown>, { expected }: ReadOptions): string[] | undefined {
   if (expected?.ids && expected.ids.length === idFields(kind).length) return expected.ids;
   const carried = idFields(kind).every((field) => typeof record[field] === 'string' && record[field] !== '');

@@ -5,7 +5,7 @@ import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type Problem, show } from '#model/core/problem.ts';
 
-/** The problems of the schedules of a job, of backups or of updates. */
+/** Returns the problems of the schedules of a job, of backups or of updates. */
 export function scheduleProblems(record: AnyRecord): Problem[] {
   const { schedule: cron = '@daily', time_zone = 'UTC', verify } = (record as Service).backup ?? {};
   const { follow } = (record as Service).update ?? {};

@@ -5,7 +5,7 @@ import { isServiceSecret, secretScopeOf, type SecretContent } from '#model/secre
 const fieldNames = ['kind', 'name', 'stack', 'encrypted'];
 const armored = /^\s*-----BEGIN AGE ENCRYPTED FILE-----([A-Za-z0-9+/=\s]+)-----END AGE ENCRYPTED FILE-----\s*$/;
 
-/** The encrypted content of a document, or its problem. */
+/** Returns the encrypted content of a document, or its problem. */
 export function parseSecretDocument(fields: Readonly<Record<string, unknown>>): SecretContent | string {
   const { encrypted, name, stack } = fields;
   const [, base64] = (typeof encrypted === 'string' && armored.exec(encrypted)) || [];

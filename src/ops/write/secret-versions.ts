@@ -25,14 +25,14 @@ export async function readVersions(
   return (id) => (byKey.get(secretKey(id)) ?? []).map(({ version }) => version);
 }
 
-/** The service with the current version of each secret for which it names none. Throws as `checkVersions`. */
+/** Returns the service with the current version of each secret for which it names none. Throws as `checkVersions`. */
 export function pinVersions(service: Service, versionsOf: VersionsOf): Service {
   const pinned = withVersions(service, (used) => used.version ?? versionsOf(used)[0]);
   checkVersions(pinned, versionsOf);
   return pinned;
 }
 
-/** A note for each version that the service names although its secret has a newer one. */
+/** Returns a note for each version that the service names although its secret has a newer one. */
 export function outdatedVersions(service: Service, versionsOf: VersionsOf): string[] {
   return secretsOf(service).flatMap(({ version, ...id }, at) => {
     const [current] = versionsOf(id);

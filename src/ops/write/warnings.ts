@@ -36,7 +36,7 @@ import { describeIncomplete, policiesWith, readSuggestions } from '#ops/network/
 
 const serviceOf = (change: Change): Service => change.record as Service;
 
-/** Whether a service may exist, and have policies, although the user does not see it. */
+/** Checks whether a service may exist, and have policies, although the user does not see it. */
 function mayBeHidden({ stacks }: OpContext, known: { has(name: string): boolean } | undefined, name: string): boolean {
   return stacks !== undefined && !known?.has(name);
 }
@@ -230,7 +230,7 @@ async function remarkLocalNames(context: OpContext, services: readonly Change[])
   }
 }
 
-/** The same for TCP and UDP routes. Nodes report which service has a port. */
+/** Adds notes about conflicts of TCP and UDP routes. Nodes report which service has a port. */
 async function remarkStreams(context: OpContext, all: readonly Entry<Service>[], services: readonly Change[]): Promise<void> {
   const claims = streamClaims(all);
   if (claims.length < 2) return;
@@ -339,7 +339,7 @@ export async function dataOf(context: OpContext, service: string): Promise<strin
   return places.length === 0 ? undefined : places.join(', ');
 }
 
-/** The services in the store and in the changes, by name; undefined for an invalid record. */
+/** Returns the services in the store and in the changes, by name; undefined for an invalid record. */
 async function servicesWith(context: OpContext, changes: readonly Change[]): Promise<ReadonlyMap<string, Service | undefined>> {
   const there = (await listKind(context, 'service')).map(
     (found) => [idsOfFound(found)[0] ?? '', entryOf(found)?.record as Service | undefined] as const,

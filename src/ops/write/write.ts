@@ -69,7 +69,7 @@ async function planChange(context: OpContext, manifest: Manifest, whole: boolean
   return decide(context, manifest, kv, facts, whole, kv && (await recordBefore(context, kv)));
 }
 
-/** The last valid version of an invalid record, if the store still has it. Provides the fields of controllers and agents. */
+/** Returns the last valid version of an invalid record, if the store still has it, for the fields of controllers and agents. */
 async function recordBefore(context: OpContext, kv: KeyValue): Promise<AnyRecord | undefined> {
   return parseEntry(context.clusterId, kv)?.ok ? undefined : (await lastReadable(context, kv.key, kv.modRevision))?.entry.record;
 }
@@ -114,12 +114,12 @@ function decide(
   };
 }
 
-/** Whether two records differ only in the order of keys, or in defaults that one of them omits. */
+/** Checks whether two records differ only in the order of keys, or in defaults that one of them omits. */
 function sameMeaning(kind: Kind, base: AnyRecord | undefined, desired: AnyRecord): boolean {
   return base !== undefined && sameJson(withoutDefaults(kind, base), withoutDefaults(kind, desired));
 }
 
-/** The current record of a key; if it is invalid, its valid fields. */
+/** Returns the current record of a key; if it is invalid, its valid fields. */
 function existingRecord({ clusterId }: OpContext, kv: KeyValue, kind: Kind): { record: AnyRecord | undefined; valid: boolean } {
   const parsed = parseEntry(clusterId, kv);
   if (parsed?.ok) return { record: parsed.entry.record, valid: true };
@@ -139,7 +139,7 @@ function soundFields(kind: Kind, raw: Record<string, unknown>): AnyRecord {
   return Object.fromEntries(Object.entries(raw).filter(([name]) => !broken.includes(name))) as unknown as AnyRecord;
 }
 
-/** An instance without an assignment has no agent that reports its state: the operator sets it. */
+/** Reads the facts for a write. An instance without an assignment has no agent that reports its state: the operator sets it. */
 async function readWriteFacts({ store, clusterId, clock }: OpContext, { kind, record }: Manifest): Promise<WriteFacts> {
   const nowMs = clock.now();
   if (kind !== 'instance') return { nowMs, unattended: false };
@@ -230,7 +230,7 @@ function writtenGrant({ after, service, write: { expect, key } }: GrantChange, r
   return after ? { ...record, action: expect === 0 ? 'created' : 'updated', mod_revision: revision } : { ...record, action: 'deleted' };
 }
 
-/** The result of a write, or a new change to write if only controllers or agents have changed the record. */
+/** Returns the result of a write, or a new change to write if only controllers or agents have changed the record. */
 function settle(context: OpContext, change: Change, outcome: Outcome, round: number): Written | Change {
   if (outcome.status === 'done') return done(change, change.verdict === 'unchanged' ? change.readAt : outcome.revision);
   if (outcome.status === 'failed') return failed(change, outcome.error);

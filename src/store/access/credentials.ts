@@ -64,8 +64,8 @@ export class Credentials {
   }
 
   /**
-   * Only the result has the secret. `spent` changes the link or passkey of a login in the same transaction: it throws `api_denied` if another
-   * login was first. Throws `invalid_argument`, `too_many_requests`, and `conflict` if there is no room.
+   * Creates a credential; only the result has its secret. `spent` changes the link or passkey of a login in the same transaction: it throws
+   * `api_denied` if another login was first. Throws `invalid_argument`, `too_many_requests`, and `conflict` if there is no room.
    */
   async create({ lifetimeMs, ...fields }: NewCredential, spent?: Write): Promise<{ record: Credential; secret: string }> {
     const { clock, clusterId, random } = this.#options;
@@ -99,7 +99,7 @@ export class Credentials {
     throw new PhotonError('conflict', `could not create the ${type}: other logins kept changing the records`, { next: 'Try again' });
   }
 
-  /** The credential with this secret, if it has one of the types and is valid now. */
+  /** Returns the credential with this secret, if it has one of the types and is valid now. */
   async verify(secret: string, types: readonly CredentialType[]): Promise<Entry<Credential> | undefined> {
     const named = parseSecret(secret);
     const entry = named && types.includes(named.type) ? await this.find(named.type, named.id) : undefined;
@@ -115,13 +115,13 @@ export class Credentials {
     return (await Promise.all(record.sources.map(isBacked))).every(Boolean);
   }
 
-  /** Also an expired one. */
+  /** Finds a credential, even an expired one. */
   async find(type: CredentialType, id: string): Promise<Entry<Credential> | undefined> {
     const found = await this.#read('credential', type, id);
     return found === 'invalid' ? undefined : found;
   }
 
-  /** Also expired ones. */
+  /** Lists the credentials, including expired ones. */
   async list(type?: CredentialType): Promise<Entry<Credential>[]> {
     const { clusterId, store } = this.#options;
     const { kvs } = await store.list(prefixOf(clusterId, 'credential', ...(type ? [type] : [])));
@@ -136,7 +136,7 @@ export class Credentials {
     throw new PhotonError('conflict', `could not delete the ${type}: logins kept changing it`, { next: 'Try again' });
   }
 
-  /** After a restore, which undoes revocations: deletes the sessions and links. Returns the tokens and passkeys, which only people can replace. */
+  /** Deletes sessions and links after a restore, which undoes revocations. Returns the tokens and passkeys: only users can replace them. */
   async endRestored(actor: string): Promise<Credential[]> {
     const kept: Credential[] = [];
     for (const { record } of await this.list())
@@ -145,7 +145,7 @@ export class Credentials {
     return kept;
   }
 
-  /** The cluster's provider; undefined if it has no valid record. */
+  /** Returns the cluster's provider; undefined if it has no valid record. */
   async oidc(): Promise<RecordByKind['oidc'] | undefined> {
     const found = await this.#read('oidc');
     return found === 'invalid' ? undefined : found?.record;

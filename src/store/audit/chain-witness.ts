@@ -14,7 +14,7 @@ const firstMs = 60_000;
 const everyMs = 3_600_000;
 const batchSize = 100;
 
-/** `options` are those of the chain. */
+/** Starts copying into `chain`, with the `options` of that chain. */
 export function startChainWitness(chain: AuditChain, options: AuditChainOptions): { close(): void } {
   const { store, clusterId, clock, name, key } = options;
   const own = writerIdOf(publicKeyInfo(key));

@@ -155,7 +155,7 @@ class Chain implements AuditChain {
     }
   }
 
-  /** After a conflict: settles entries that were written or are stale, and returns the rest for another attempt. */
+  /** Settles the entries that were written or are stale after a conflict, and returns the rest for another attempt. */
   #settleConflict(
     batch: readonly Pending[],
     tip: Tip,
@@ -244,7 +244,7 @@ class Chain implements AuditChain {
   }
 }
 
-/** Whether a key was written at or after a revision: another process with our key may have made the same change. */
+/** Checks whether a key was written at or after a revision: another process with our key may have made the same change. */
 function isWrittenSince({ key, value }: Write, current: ReadonlyMap<string, KeyValue | undefined>, revision: number): boolean {
   const kv = current.get(key);
   return kv ? kv.modRevision >= revision : value === undefined;
@@ -292,8 +292,8 @@ function merge(batch: readonly Pending[], own: readonly Write[]): WriteGroup {
 }
 
 /**
- * The P-256 key of a chain, from a file that is created if it is missing; without a path, a key for this process only. With `files`, a
- * damaged file is set aside and a new chain begins.
+ * Returns the P-256 key of a chain, from a file that is created if it is missing; without a path, a key for this process only. With
+ * `files`, a damaged file is set aside and a new chain begins.
  */
 export async function auditKey(path: string | undefined, files?: StateFiles): Promise<KeyObject> {
   if (path === undefined) return generateKey().privateKey;

@@ -36,14 +36,14 @@ import type { StoreOptions } from '#store/options.ts';
 
 /** The users and permissions of one cluster in its store. Calls reject with the `store_*` errors. */
 export interface StoreAccess {
-  /** Whether etcd's authentication is on. Needs no permission. */
+  /** Checks whether etcd's authentication is on. Needs no permission. */
   isOn(): Promise<boolean>;
-  /** The steps that give these clients their permissions, and take them from all other nodes. */
+  /** Returns the steps that give these clients their permissions, and take them from all other nodes. */
   plan(clients: readonly StoreClient[]): Promise<StoreUserStep[]>;
   apply(steps: readonly StoreUserStep[]): Promise<void>;
   /** Turns authentication on. Creates the user `root` without a password if it does not exist. */
   turnOn(): Promise<void>;
-  /** All users and roles, without passwords; undefined while authentication is off. */
+  /** Reads all users and roles, without passwords; undefined while authentication is off. */
   save(): Promise<SavedUsers | undefined>;
   /** Creates the missing users, roles and permissions. */
   restore(saved: SavedUsers): Promise<void>;
@@ -51,9 +51,9 @@ export interface StoreAccess {
   grant(client: StoreClient): Promise<void>;
   /** Takes all permissions from one client. Its open watches continue until its connection ends. */
   revoke(client: StoreClient): Promise<void>;
-  /** The people with access. If this client may not list them, only `self`, its own user. */
+  /** Lists the users with access. If this client may not list them, only `self`, its own user. */
   people(self: string): Promise<StorePerson[]>;
-  /** The number of etcd members, and the version and the space of the answering member. */
+  /** Returns the number of etcd members, and the version and the space of the answering member. */
   members(): Promise<StoreFacts & StoreSpace & { count: number }>;
   /** Asks each member with a vote whether it has a leader. */
   voters(): Promise<Voter[]>;
@@ -193,7 +193,7 @@ class EtcdAccess implements StoreAccess {
     return this.#connection.call({ what, where, ...callMs }, call);
   }
 
-  /** All names, and the permissions of these clients' users and roles. */
+  /** Reads all names, and the permissions of these clients' users and roles. */
   async #read(clients: readonly StoreClient[] | 'all'): Promise<StoreUsers> {
     const users = new Map<string, readonly string[]>();
     const roles = new Map<string, ReadonlyMap<string, StoreRight>>();
@@ -216,7 +216,6 @@ class EtcdAccess implements StoreAccess {
     return { users, roles };
   }
 
-  /** Existing users, and roles. */
   #namesOf(clients: readonly StoreClient[], users: ReadonlyMap<string, unknown>): string[] {
     return [
       ...clients.map((client) => storeUser(this.#clusterId, client)).filter((user) => users.has(user)),
@@ -273,7 +272,7 @@ async function ignoreError(expected: new (message: string) => Error, call: Promi
   }
 }
 
-/** The prefix of an etcd range, as the Store port writes it. A range that is no prefix, created by others, is written with both ends. */
+/** Converts an etcd range to a prefix of the Store port. A range that is no prefix, created by others, is written with both ends. */
 function prefixOfRange(key: Buffer, end: Buffer): string {
   const prefix = key.toString('utf8');
   const { key: start, range_end } = rangeRequest(prefix);

@@ -93,7 +93,7 @@ export class EtcdConnection {
     }
   }
 
-  /** The client to open a stream with, and functions to report its state: an idle program has only streams to notice an outage. */
+  /** Returns the client to open a stream with, and functions to report its state: an idle program has only streams to notice an outage. */
   stream(): { client: Etcd3; endpoint: string; opened(): void; failed(): void; unreachable(error: PhotonError): void } {
     this.#checkOpen();
     this.#renew();

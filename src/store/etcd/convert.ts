@@ -5,7 +5,7 @@ import type { Guard, KeyValue, Operation } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { rangeOf } from '#store/limits.ts';
 
-/** etcd3 returns 64-bit numbers as decimal text. Throws `internal` above 2^53. */
+/** Parses a revision: etcd3 returns 64-bit numbers as decimal text. Throws `internal` above 2^53. */
 export function revisionNumber(text: string): number {
   const value = Number(text);
   if (!Number.isSafeInteger(value)) throw new PhotonError('internal', `etcd's revision ${text} is too large for an exact number`);
@@ -24,13 +24,13 @@ export function keyValue(kv: IKeyValue): KeyValue {
   };
 }
 
-/** The range that `rangeOf` defines for the prefix, as fields of a request. */
+/** Returns the range that `rangeOf` defines for the prefix, as fields of a request. */
 export function rangeRequest(prefix: string): { key: Buffer; range_end?: Buffer } {
   const { start, end } = rangeOf(prefix);
   return { key: Buffer.from(start), ...(end !== undefined && { range_end: Buffer.from(end) }) };
 }
 
-/** The comparison for equality that a transaction needs for this guard. */
+/** Returns the comparison for equality that a transaction needs for this guard. */
 export function compareOf(guard: Guard): ICompare {
   const key = Buffer.from(guard.key);
   const result = CompareResult.Equal;
@@ -39,7 +39,7 @@ export function compareOf(guard: Guard): ICompare {
   return { key, result, target: CompareTarget.Value, value: Buffer.from(guard.value) };
 }
 
-/** The operation of a transaction. */
+/** Returns the operation of a transaction. */
 export function requestOf(operation: Operation): IRequestOp {
   const key = Buffer.from(operation.key);
   if (operation.type === 'delete')

@@ -79,7 +79,6 @@ export class Transfer {
     }
   }
 
-  /** The newest revision. */
   async revision(): Promise<number> {
     const answer = await this.#connection.call({ what: 'read the revision', where: this.#where, ...readMs }, (client, limit) =>
       client.kv.range({ key: zero, count_only: true }, limit),
@@ -94,7 +93,6 @@ export class Transfer {
     return found.kvs.length === 0;
   }
 
-  /** The value of a key. */
   async get(key: Buffer): Promise<Buffer | undefined> {
     const { kvs } = await this.#connection.call({ what: 'read a key', where: this.#where, ...readMs }, (client, limit) =>
       client.kv.range({ key }, limit),
@@ -140,7 +138,7 @@ export class Transfer {
     return revisionNumber(header.revision);
   }
 
-  /** Checksum of all keys at a revision. */
+  /** Returns the checksum of all keys at a revision. */
   async sum(revision: number): Promise<Sum> {
     const summing = new Summing();
     for await (const { items } of this.read(revision)) for (const item of items) summing.add(item);

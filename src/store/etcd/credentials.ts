@@ -9,7 +9,7 @@ import type { StoreOptions } from '#store/options.ts';
 /** Options of a client that may be renewed, unlike its endpoint. */
 export type Secrets = Pick<IOptions, 'credentials' | 'auth'>;
 
-/** Throws `invalid_config`. */
+/** Reads and checks the credentials. Throws `invalid_config`. */
 export function readSecrets(options: StoreOptions): Secrets {
   const secure = checkEndpoints(options.endpoints);
   const { caFile, certFile, keyFile } = options;
@@ -35,7 +35,7 @@ export function readSecrets(options: StoreOptions): Secrets {
   };
 }
 
-/** Advice if the client certificate is not valid at `now` (ms since the epoch); undefined if it is, or if there is none. */
+/** Returns advice if the client certificate is not valid at `now` (ms since the epoch); undefined if it is, or if there is none. */
 export function validityAdvice({ credentials }: Secrets, now: number): string | undefined {
   if (!credentials || !('certChain' in credentials) || !credentials.certChain) return undefined;
   const { validFromDate, validToDate } = new X509Certificate(credentials.certChain);
@@ -45,7 +45,7 @@ export function validityAdvice({ credentials }: Secrets, now: number): string | 
   return undefined;
 }
 
-/** Whether the endpoints use TLS. */
+/** Checks the endpoints, and returns whether they use TLS. */
 function checkEndpoints(endpoints: readonly string[]): boolean {
   if (endpoints.length === 0) throw new PhotonError('invalid_config', 'no etcd endpoint is configured', { expected: 'http://host:port' });
   const schemes = new Set<string>();
@@ -99,7 +99,7 @@ function readIdentity(certFile: string, keyFile: string): { certChain: Buffer; p
   return { certChain: pem, privateKey };
 }
 
-/** Node accepts any text as an empty list of certificates, and then silently trusts no server. */
+/** Reads and checks a certificate: Node accepts any text as an empty list of certificates, and then silently trusts no server. */
 function readCertificate(path: string, setting: string): { pem: Buffer; certificate: X509Certificate } {
   const pem = Buffer.from(readText(path, setting));
   try {
@@ -110,7 +110,6 @@ function readCertificate(path: string, setting: string): { pem: Buffer; certific
   }
 }
 
-/** `setting`: the key in configuration files. */
 function readText(path: string, setting: string): string {
   try {
     return readFileSync(path, 'utf8');

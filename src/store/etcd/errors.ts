@@ -120,7 +120,7 @@ const connectionAdvice: readonly [text: RegExp, next: string][] = [
   [/Name resolution/i, 'Check the name in the endpoint, and that this machine can resolve it'],
 ];
 
-/** gRPC's message, without the internals of gRPC, Node.js and OpenSSL. */
+/** Returns gRPC's message, without the internals of gRPC, Node.js and OpenSSL. */
 function withoutInternals(text: string): string {
   return text
     .replace(/^(\w+: )?\d+ [A-Z_]+: /, '')
@@ -134,7 +134,7 @@ function withoutInternals(text: string): string {
     .trim();
 }
 
-/** `what` names the call, `where` the key or the endpoint; errors of the connection name `endpoint`. */
+/** Converts an error of etcd. `what` names the call, `where` the key or the endpoint; errors of the connection name `endpoint`. */
 export function storeError(thrown: unknown, what: string, where: string, endpoint?: string): PhotonError {
   if (thrown instanceof PhotonError) return thrown;
   const text = thrown instanceof Error ? thrown.message : String(thrown);
@@ -157,7 +157,7 @@ export function storeError(thrown: unknown, what: string, where: string, endpoin
   });
 }
 
-/** Whether a retry, perhaps on another endpoint, may succeed. */
+/** Checks whether a retry, perhaps on another endpoint, may succeed. */
 export function isTransient(error: PhotonError): boolean {
   return error.code === 'store_unreachable' || error.code === 'store_timeout';
 }

@@ -18,7 +18,7 @@ const waitMs = 5_000;
 /** The start of an HTTP/2 connection (RFC 9113 §3.4), with empty settings. */
 const preface = Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0])]);
 
-/** `endpoint`: `https://HOST:PORT`, whatever the server speaks. Never rejects. */
+/** Tries a TLS handshake with `endpoint`, which is `https://HOST:PORT` whatever the server speaks. Never rejects. */
 export function testHandshake(endpoint: string, { ca, cert, key }: StoreIdentity): Promise<Handshake> {
   const { hostname, port } = new URL(endpoint);
   const host = hostname.replace(/^\[|\]$/g, '');

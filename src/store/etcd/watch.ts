@@ -171,7 +171,7 @@ export class EtcdWatch {
     this.#handlers.onEnd({ reason, message, ...(compactRevision !== undefined && { compactRevision }) });
   }
 
-  /** Whether the watch was still open. */
+  /** Closes the watch, and returns whether it was still open. */
   #finish(): boolean {
     if (this.#over) return false;
     this.#over = true;
@@ -183,7 +183,7 @@ export class EtcdWatch {
   }
 }
 
-/** End first: if a writable stream is cancelled, etcd3 treats its host as failed, and drops the other streams. */
+/** Ends a stream before it cancels it: otherwise etcd3 treats its host as failed, and drops the other streams. */
 function endStream(stream: Stream): void {
   stream.end();
   stream.cancel();

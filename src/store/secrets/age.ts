@@ -4,7 +4,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { type SecretContent, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
 import type { Vault } from './vault.ts';
 
-/** Most runs of a program never need it. */
+/** Loads `age` on demand: most runs of a program never need it. */
 const loadAge = () => import('age-encryption');
 
 const firstLine = (id: SecretId): Buffer => Buffer.from(`${secretTitle(id)}\n`);
@@ -13,12 +13,12 @@ async function identityOf(vault: Vault): Promise<string> {
   return (await vault.own('age-identity', async () => Buffer.from(await (await loadAge()).generateX25519Identity()))).toString();
 }
 
-/** The recipient for `age`. Throws as `Vault`. */
+/** Returns the recipient for `age`. Throws as `Vault`. */
 export async function publicKeyOf(vault: Vault): Promise<string> {
   return (await loadAge()).identityToRecipient(await identityOf(vault));
 }
 
-/** The text that `age --armor` prints. */
+/** Encrypts a value to the text that `age --armor` prints. */
 export async function encryptContent(content: SecretContent, publicKey: string): Promise<string> {
   const { armor, Encrypter } = await loadAge();
   const encrypter = new Encrypter();
@@ -26,7 +26,7 @@ export async function encryptContent(content: SecretContent, publicKey: string):
   return armor.encode(await encrypter.encrypt(Buffer.concat([firstLine(content), content.value])));
 }
 
-/** The content with its plaintext, if it is encrypted. Throws `invalid_argument`, and as `Vault`. */
+/** Decrypts the content if it is encrypted. Throws `invalid_argument`, and as `Vault`. */
 export async function decryptContent(vault: Vault, { isEncrypted, ...content }: SecretContent): Promise<SecretContent> {
   if (!isEncrypted) return content;
   const decrypter = new (await loadAge()).Decrypter();

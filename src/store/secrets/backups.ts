@@ -4,12 +4,12 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
 import type { Vault } from './vault.ts';
 
-/** Throws as `targetKeysOf`. */
+/** Returns the keys of a repository's target, and its password. Throws as `targetKeysOf`. */
 export async function openRepository(vault: Vault, { path, target }: BackupRepository): Promise<TargetKeys & { password: string }> {
   return { ...(await targetKeysOf(vault, target)), password: await vault.repositoryPassword(path) };
 }
 
-/** Throws `not_found` without the keys of the target, and as `Vault.value`. */
+/** Returns the keys of a target. Throws `not_found` without them, and as `Vault.value`. */
 export async function targetKeysOf(vault: Vault, target: string): Promise<TargetKeys> {
   const id = targetSecret(target);
   const version = await vault.current(id);

@@ -26,7 +26,7 @@ export function encrypt(master: MasterKey, clusterId: string, id: SecretVersionI
   return { scope, name, version, key_id: master.id, ciphertext };
 }
 
-/** Throws `invalid_record` if the ciphertext was changed, or was made for another id. */
+/** Decrypts a value. Throws `invalid_record` if the ciphertext was changed, or was made for another id. */
 export function decrypt(master: MasterKey, clusterId: string, id: SecretVersionId, ciphertext: string): Buffer {
   const bytes = Buffer.from(ciphertext, 'base64');
   try {

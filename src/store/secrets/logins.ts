@@ -8,7 +8,7 @@ import type { ClusterLogin } from '#platform/ports.ts';
 import { setAgain } from './cipher.ts';
 import type { Vault } from './vault.ts';
 
-/** The login that holds for the services of a stack now. Throws as `Vault.value`. */
+/** Returns the login that holds for the services of a stack now. Throws as `Vault.value`. */
 export async function currentLogin(vault: Vault, registry: string, stack: string | undefined): Promise<ClusterLogin> {
   const versions = new Map<string, string | undefined>();
   for (const id of loginsFor(registry, stack)) versions.set(id.scope, await vault.current(id));
@@ -18,7 +18,7 @@ export async function currentLogin(vault: Vault, registry: string, stack: string
   );
 }
 
-/** Throws as `Vault.value`, and `invalid_config` without a vault. */
+/** Decrypts the chosen login. Throws as `Vault.value`, and `invalid_config` without a vault. */
 export async function openLogin(vault: Pick<Vault, 'value'> | undefined, { secret, ...rest }: ChosenLogin): Promise<ClusterLogin> {
   if (!secret) return rest;
   if (!vault)

@@ -15,7 +15,7 @@ import { decrypt, encrypt } from './cipher.ts';
 
 type Place = ClusterStore;
 
-/** Undefined if the cluster has no master key. Throws `invalid_record`. */
+/** Reads the record of the master keys; undefined if the cluster has none. Throws `invalid_record`. */
 export async function readMasterKeys({ clusterId, store }: Place, revision?: number): Promise<Entry<MasterKeys> | undefined> {
   const key = keyOf(clusterId, 'master-keys');
   const [kv] = (await store.list(key, revision === undefined ? {} : { revision })).kvs;

@@ -3,7 +3,7 @@ import { prefixOf } from '#model/core/keys.ts';
 import { type SecretUser, userKinds, usersIn } from '#plan/secrets/users.ts';
 import type { Store } from '#platform/ports.ts';
 
-/** The users of these secrets of one scope. */
+/** Returns the users of these secrets of one scope. */
 export async function findUsers(
   { clusterId, store }: { store: Store; clusterId: string },
   scope: string,

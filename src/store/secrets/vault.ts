@@ -32,7 +32,7 @@ import { findUsers } from './uses.ts';
 
 /** The master keys of one controller. Both calls throw `invalid_config` if it lacks the key. */
 export interface VaultKeys {
-  /** The key for new values, as long as `guard` holds. */
+  /** Returns the key for new values, as long as `guard` holds. */
   current(): Promise<{ key: MasterKey; guard: Guard }>;
   find(id: string): Promise<MasterKey>;
 }
@@ -61,7 +61,7 @@ export class Vault {
     this.#options = options;
   }
 
-  /** The version that each value has, or would get. */
+  /** Returns the version that each value has, or would get. */
   async versionsOf(contents: readonly SecretContent[]): Promise<string[]> {
     const key = await this.own('version-key', () => randomBytes(32));
     return contents.map(({ name, scope, value }) =>
@@ -69,7 +69,7 @@ export class Vault {
     );
   }
 
-  /** The version of a value of `encodeVariables`, and a fingerprint of each variable. Throws `invalid_argument` for another value. */
+  /** Returns the version of a value of `encodeVariables`, and a fingerprint of each variable. Throws `invalid_argument` for others. */
   async fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }> {
     const entries = decodeVariables(content.value);
     if (!entries) throw new PhotonError('invalid_argument', 'the value is no list of variables', { where: secretTitle(content) });
@@ -93,7 +93,7 @@ export class Vault {
     return version;
   }
 
-  /** Throws `not_found`, and `invalid_record` if the value can't be decrypted. Leaves no audit record. */
+  /** Decrypts a version. Throws `not_found`, and `invalid_record` if that fails. Leaves no audit record. */
   async value(id: SecretVersionId): Promise<Buffer> {
     const { clusterId, keys, store } = this.#options;
     const { kv } = await store.get(this.#valueKey(id));
@@ -114,7 +114,7 @@ export class Vault {
     }
   }
 
-  /** A version for a person, by default the current one. The read is in the audit before it is returned. Throws as `value`. */
+  /** Reads a version for a user, by default the current one. The read is in the audit before it is returned. Throws as `value`. */
   async read(id: SecretId, asked: string | undefined, actor: string): Promise<{ version: string; value: Buffer }> {
     const path = repositoryPathIn(id);
     const version = path === undefined ? (asked ?? (await this.current(id))) : 'derived';
@@ -144,14 +144,14 @@ export class Vault {
     });
   }
 
-  /** Derived from one key, so that a backup of the cluster also opens repositories that are created after it (ADR 22). */
+  /** Derives a repository's password from one key, so that a backup of the cluster also opens later repositories (ADR 22). */
   async repositoryPassword(path: string): Promise<string> {
     return createHmac('sha256', await this.own('backup-key', () => randomBytes(32)))
       .update(path)
       .digest('hex');
   }
 
-  /** A key of the cluster itself. The first controller that needs it creates it. */
+  /** Returns a key of the cluster itself. The first controller that needs it creates it. */
   async own(name: string, create: () => Buffer | Promise<Buffer>): Promise<Buffer> {
     const id = { scope: clusterScope, name };
     if ((await this.current(id)) === undefined)
@@ -216,12 +216,12 @@ export class Vault {
     };
   }
 
-  /** Undefined if the secret does not exist. */
+  /** Returns the current version of a secret; undefined if it does not exist. */
   async current(id: SecretId): Promise<string | undefined> {
     return (await this.#record(id)).versions[0]?.version;
   }
 
-  /** An invalid record has no versions, and can be replaced or deleted. */
+  /** Reads the record of a secret. An invalid one has no versions, and can be replaced or deleted. */
   async #record({ name, scope }: SecretId): Promise<Write & Pick<Secret, 'versions'>> {
     const { clusterId, store } = this.#options;
     const key = keyOf(clusterId, 'secret', scope, name);
@@ -233,7 +233,7 @@ export class Vault {
     return keyOf(this.#options.clusterId, 'secret-value', scope, name, version);
   }
 
-  /** False after a conflict. */
+  /** Commits the writes with their audit record, and returns false after a conflict. */
   async #commit(writes: readonly Write[], act: Omit<Act, 'result'>, guards: readonly Guard[] = []): Promise<boolean> {
     const outcome = await this.#options.audit.commit({ writes, guards }, [{ ...act, result: 'done' }]);
     if (outcome.status === 'failed') throw outcome.error;

@@ -6,7 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 
 /** A running store under test. */
 export interface Subject {
-  /** A connection to the store under test. */
+  /** Returns a connection to the store under test. */
   open(): Store;
   /** Waits for the condition by the clock of the store; fails after a limit. With a real clock, it retries a condition that throws. */
   waitFor(what: string, condition: () => boolean | Promise<boolean>): Promise<unknown>;

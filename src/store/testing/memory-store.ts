@@ -54,7 +54,7 @@ export class MemoryStore {
     return this.#server.revision;
   }
 
-  /** `name` appears in its errors. */
+  /** Creates a client, whose `name` appears in its errors. */
   client(name: string): MemoryClient {
     return new MemoryClient(name, this.#clock, this.#server, {
       add: (watch) => {
@@ -71,7 +71,7 @@ export class MemoryStore {
     });
   }
 
-  /** A full store refuses puts and leases; reads, deletes and watches continue. */
+  /** Makes the store full, or not: a full one refuses puts and leases; reads, deletes and watches continue. */
   setFull(full: boolean): void {
     this.#server.full = full;
   }
@@ -86,7 +86,7 @@ export class MemoryStore {
     for (const watch of this.#watches) watch.cut('the store was restarted');
   }
 
-  /** One timer for all watches, and none without a watch, as an idle simulation should have few. */
+  /** Schedules one timer for all watches, and none without a watch, as an idle simulation should have few. */
   #tickLater(): void {
     if (this.#tick || this.#watches.size === 0) return;
     this.#tick = this.#clock.after(signOfLifeMs, () => {
@@ -117,7 +117,7 @@ class Link {
     this.clock = clock;
   }
 
-  /** One way between client and server. Throws if the message does not arrive. */
+  /** Simulates one way between client and server. Throws if the message does not arrive. */
   async travel(what: string, deadlineMs: number): Promise<void> {
     this.checkOpen();
     if (this.faults.delayMs > 0) await this.clock.sleep(this.faults.delayMs);
@@ -155,7 +155,7 @@ export class MemoryClient implements Store {
     return this.#link.faults;
   }
 
-  /** `refused` ends watches at once; they notice `silent` after a while. */
+  /** Cuts the client off: `refused` ends watches at once; they notice `silent` after a while. */
   setPartition(partition: Partition): void {
     this.#stalls = false;
     this.#link.partition = partition;

@@ -9,7 +9,7 @@ export interface EngineRequest {
   path: string;
 }
 
-/** The family of a request: `CONTAINERS` for `/v1.41/containers/json`. */
+/** Returns the family of a request: `CONTAINERS` for `/v1.41/containers/json`. */
 export function familyOf({ path }: Pick<EngineRequest, 'path'>): string {
   const [, family = '', exec] = /^(?:\/v[\d.]+)?\/_?(\w+)(?:\/[^/]+\/(exec)\b)?/.exec(path) ?? [];
   return (exec ?? family).toUpperCase();
@@ -27,7 +27,7 @@ export function statusOf(thrown: unknown): number | undefined {
   return (thrown as EngineFailure | undefined)?.statusCode;
 }
 
-/** The engine's message, without the client's prefix. */
+/** Returns the engine's message, without the client's prefix. */
 export function wordsOf(thrown: unknown): string {
   const failure = thrown as EngineFailure;
   const json = failure.json as { message?: unknown } | undefined;
@@ -35,7 +35,7 @@ export function wordsOf(thrown: unknown): string {
   return (failure.message ?? String(thrown)).replace(/^\(HTTP code \d+\) [^-]* - /, '').trim();
 }
 
-/** Whether the engine has refused the API version of a request. */
+/** Checks whether the engine has refused the API version of a request. */
 export function isVersionRefused(thrown: unknown): boolean {
   return statusOf(thrown) === 400 && /client version \S+ is too (old|new)/.test(wordsOf(thrown));
 }
@@ -47,7 +47,7 @@ export function isAddressTaken(thrown: unknown): boolean {
   return addressTaken.test(wordsOf(thrown));
 }
 
-/** The engine does not see a file of this machine, because it runs in a container or a snap. */
+/** Checks whether the engine does not see a file of this machine, as when it runs in a container or a snap. */
 export function isSourceMissing(thrown: unknown, path: string): boolean {
   return wordsOf(thrown).endsWith(`bind source path does not exist: ${path}`);
 }
@@ -101,7 +101,7 @@ const unreachable = new Set([
   'EAI_AGAIN',
 ]);
 
-/** The address that the engine could not bind, from its message: `Bind for ADDRESS:PORT failed`, `listen tcp4 ADDRESS:PORT: bind: …`. */
+/** Finds the address that the engine could not bind in its message: `Bind for ADDRESS:PORT failed`, `listen tcp4 ADDRESS:PORT: bind`. */
 function boundAt(words: string): ErrorFacts {
   const [, address, port] = /(?:bind for|listen (?:tcp|udp)[46]?|bind host port(?: for)?) (\S+?):(\d{1,5})(?=[\s:/])/i.exec(words) ?? [];
   return address === undefined ? {} : { address: `${address}:${port}`, port: Number(port) };
@@ -162,7 +162,7 @@ const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] 
   [/(^|: )unknown: /, 'the registry refused', askRegistry],
 ];
 
-/** Why a pull failed, without any text of the engine's message: that can quote the answer of any server to which a registry leads. */
+/** Returns why a pull failed, without any text of the engine's message: that can quote any server to which a registry leads. */
 export function pullProblem(words: string): string {
   const [, status] = /\b(?:HTTP|status(?: code| from \w+ request to \S+)?:?) ([45]\d\d)\b/i.exec(words) ?? [];
   const known = pullProblems.find(([pattern]) => pattern.test(words))?.[1];
@@ -170,12 +170,12 @@ export function pullProblem(words: string): string {
   return known ?? 'Docker failed; docker pull on the node shows why';
 }
 
-/** The operator's next step after a failed pull, from the engine's message. */
+/** Returns the operator's next step after a failed pull, from the engine's message. */
 export function pullAdvice(words: string, registry: string): string {
   return (pullProblems.find(([pattern]) => pattern.test(words))?.[2] ?? askRegistry).replace('HOST', () => registry);
 }
 
-/** The program that the image lacks, from the message of the container runtime. */
+/** Returns the program that the image lacks, from the message of the container runtime. */
 function missingCommand(words: string): ErrorFacts {
   const [, command] = /exec: "([^"]+)": (?:executable file not found|stat [^:]+: no such file)/.exec(words) ?? [];
   return command === undefined ? {} : { command };
@@ -184,12 +184,12 @@ function missingCommand(words: string): ErrorFacts {
 const refusals = new Set([403, 405]);
 const interruptions = new Set([502, 503, 504]);
 
-/** Whether a proxy of the Docker socket wrote the answer: the engine always sends a message. */
+/** Checks whether a proxy of the Docker socket wrote the answer: the engine always sends a message. */
 function isOfProxy({ statusCode = 0 }: EngineFailure, words: string): boolean {
   return words === '' || words.startsWith('<') || words.toLowerCase() === STATUS_CODES[statusCode]?.toLowerCase();
 }
 
-/** The error if a proxy of the Docker socket has refused the request. */
+/** Returns the error if a proxy of the Docker socket has refused the request. */
 export function socketProxyError(thrown: unknown, doing: string): PhotonError | undefined {
   const failure = thrown as EngineFailure;
   const { request, statusCode = 0 } = failure;

@@ -48,7 +48,7 @@ export const noSuchCall = 38;
 
 export const allow = (names: string, condition: object = {}): object => ({ names: words(names), action: 'SCMP_ACT_ALLOW', ...condition });
 
-/** All 64 bits must be equal: the kernel ignores the upper half, so a rule that only excludes a value is no barrier. */
+/** Allows calls by their first argument. All 64 bits must be equal: the kernel ignores the upper half, so an exclusion is no barrier. */
 export function allowWith(names: string, firstArguments: Record<string, number>): object[] {
   return Object.values(firstArguments).map((value) => allow(names, { args: [{ index: 0, op: 'SCMP_CMP_EQ', value }] }));
 }

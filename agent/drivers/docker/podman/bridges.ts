@@ -24,7 +24,7 @@ interface Network {
 const keeperPrefix = 'pk-';
 const changes = new PQueue({ concurrency: 1 });
 
-/** After `br-`, as Docker names its bridges. */
+/** Returns what follows `br-` in the name of a bridge, as Docker names them. */
 const suffixOf = (name: string): string => sha256Hex(name).slice(0, 12);
 
 export async function listNetworks(apis: Apis, { options = {} }: Request): Promise<object[]> {
@@ -103,8 +103,8 @@ async function addBridge(suffix: string, { name, subnets = [] }: Network): Promi
 }
 
 /**
- * A current netavark does this only for a bridge that it creates itself. Without it, containers reach nothing outside their machine,
- * and a port that is published on loopback does not answer.
+ * Turns forwarding on; a current netavark does so only for a bridge that it creates itself. Without it, containers reach nothing outside
+ * their machine, and a port that is published on loopback does not answer.
  */
 async function enableForwarding(bridge: string, subnets: readonly { subnet: string }[]): Promise<void> {
   const ofIpv6 = { [`ipv6/conf/${bridge}/accept_ra`]: '0', 'ipv6/conf/all/forwarding': '1' };
@@ -113,13 +113,13 @@ async function enableForwarding(bridge: string, subnets: readonly { subnet: stri
   for (const [name, value] of Object.entries(settings)) await writeFile(`/proc/sys/net/${name}`, value);
 }
 
-/** Podman removes the rules of a network only together with its bridge. If they stay, they do no harm. */
+/** Removes the firewall rules of a network, which Podman does only together with its bridge. If they stay, they do no harm. */
 async function removeRules(network: Network): Promise<void> {
   await removeFromNftables(network);
   await removeFromIptables(network);
 }
 
-/** netavark names the chains of a network after the start of its id, and the bridge or a subnet in each other rule. */
+/** Deletes the rules of a network. netavark names its chains after the start of its id, and its bridge or a subnet in each other rule. */
 async function removeFromNftables({ id, network_interface: bridge, subnets = [] }: Network): Promise<void> {
   const table = 'inet netavark';
   const { out } = await runTool('nft', ['--handle', `list table ${table}`]).catch(() => ({ out: '' }));

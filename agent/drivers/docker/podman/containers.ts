@@ -39,7 +39,7 @@ async function seccompFile(): Promise<string> {
   return file;
 }
 
-/** As Podman describes it. */
+/** Returns Podman's own description of a container. */
 export function readContainer({ docker }: Apis, id: string): Promise<Docker.ContainerInspectInfo> {
   return docker({ method: 'GET', path: `/containers/${id}/json` });
 }
@@ -54,7 +54,7 @@ export async function inspectContainer(apis: Apis, id: string): Promise<Docker.C
   return asDockerDescribes(found, systemClock.now());
 }
 
-/** Podman would mount all that the container has at once, so the connection is made in its start. */
+/** Returns a connection that is attached when the container starts. Podman would otherwise mount all that the container has at once. */
 export function attachLater({ docker }: Apis, request: Request, id: string): Duplex {
   const [outer, inner] = duplexPair();
   outer.once('close', () => attaching.delete(id));
@@ -82,7 +82,7 @@ export async function startContainer(apis: Apis, request: Request, id: string): 
   return apis.docker(request);
 }
 
-/** By Docker's API, Podman would wait for the app to stop, and keep a container whose namespaces another one has joined. */
+/** Removes a container by Podman's own API. Docker's would wait for the app to stop, and keep one whose namespaces another has joined. */
 export async function removeContainer({ libpod }: Apis, { options = {} }: Request, id: string): Promise<void> {
   const query = { force: options['force'] === true, volumes: options['v'] === true, depend: true, timeout: 0 };
   await libpod({ method: 'DELETE', path: `/containers/${id}?`, options: query });

@@ -14,7 +14,7 @@ const lateMs = 10_000;
 /** As Docker reports a container that ran when its machine stopped. */
 const lostExitCode = 255;
 
-/** Undefined for the container of another program. */
+/** Returns the settings that the agent requested for a container; undefined for that of another program. */
 export function requestedOf({ Config: config }: Container): Requested | undefined {
   const requested = parseJsonObject(config.Labels?.[requestedLabel]) as Partial<Requested> | undefined;
   return requested?.HostConfig && (requested as Requested);
@@ -45,12 +45,12 @@ function stateOf(state: Container['State']): Container['State'] {
   return { ...state, Status: 'exited', ...(endedAt < startedAt && { ExitCode: lostExitCode, FinishedAt: '0001-01-01T00:00:00Z' }) };
 }
 
-/** How long one check of Podman may take in all; undefined if the container has none. */
+/** Returns how long one check of Podman may take in all; undefined if the container has none. */
 export function healthLimitMs({ Config: { Healthcheck: check } }: Container): number | undefined {
   return check?.Test && check.Test[0] !== 'NONE' ? (check.Timeout ?? 0) / nanosPerMs + lateMs : undefined;
 }
 
-/** Podman reports no check that hangs, and counts no failure in the start period even after a pass. Here both count, as for Docker. */
+/** Returns the health as Docker would. Podman counts no check that hangs, and no failure in the start period even after a pass. */
 function healthOf({ Config: config, State: state }: Container, nowMs: number): Health | undefined {
   const { Interval = 0, Retries: retries = 1, StartPeriod = 0, Test: test, Timeout = 0 } = config.Healthcheck ?? {};
   if (!state.Health || !test || test[0] === 'NONE') return undefined;
@@ -71,7 +71,7 @@ function healthOf({ Config: config, State: state }: Container, nowMs: number): H
   };
 }
 
-/** The /etc/hosts that Docker writes for a container on a bridge. Podman adds all names of the machine, which would hide those of services. */
+/** Returns /etc/hosts as Docker writes it on a bridge. Podman adds all names of the machine, which would hide those of services. */
 export function hostsOf(found: Container): string {
   const { Gateway: gateway, GlobalIPv6Address: six, IPAddress: four } = Object.values(found.NetworkSettings.Networks)[0] ?? {};
   const extra = ((requestedOf(found)?.HostConfig.ExtraHosts ?? []) as string[]).map((line) => {

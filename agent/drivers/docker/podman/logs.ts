@@ -21,7 +21,7 @@ const newline = 0x0a;
 /** `P`: a piece of a line. After a power cut, null bytes may precede it. */
 const head = /^\0*(\d{4}-[\d-]+T[\d:]+)\.(\d{9})(\S+) (stdout|stderr) ([FP]) /;
 
-/** A follower ends when the file is deleted. */
+/** Streams a log file in Docker's format. A follower ends when the file is deleted. */
 export function openLogFile(path: string, isTerminal: boolean, query: LogsQuery, signal?: AbortSignal): Readable {
   const stream: Readable = Readable.from(
     framesOf(path, { ...query, isRaw: isTerminal && !query.timestamps }, () => stream.destroyed),
@@ -62,7 +62,7 @@ async function readAt(file: FileHandle, position: number, length: number): Promi
   return buffer.subarray(0, bytesRead);
 }
 
-/** The offset of the last `count` lines. */
+/** Returns the offset of the last `count` lines. */
 async function startOfLast(file: FileHandle, count: number): Promise<number> {
   let left = count;
   for (let end = (await file.stat()).size; end > 0; end -= chunkBytes) {

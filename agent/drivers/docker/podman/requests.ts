@@ -37,7 +37,7 @@ const wordings: readonly [RegExp, string, number?][] = [
   [/.*(?:statfs |stat(?:'ing file)? `)(\/[^`]*?)`?: no such file or directory.*/is, 'bind source path does not exist: $1'],
 ];
 
-/** An error as the client of Docker throws it. */
+/** Creates an error as the client of Docker throws it. */
 export function failure(statusCode: number, message: string): Error {
   return Object.assign(new Error(message), { statusCode, json: { message } });
 }

@@ -43,7 +43,7 @@ export interface Profiles {
   apparmor?: string | undefined;
 }
 
-/** Throws `process_failed` for a body or an image that Podman can't run safely. */
+/** Converts Docker's create body to Podman's. Throws `process_failed` for a body or an image that Podman can't run safely. */
 export function podmanSpec(name: string, body: ContainerCreateOptions, image: PodmanImage, profiles: Profiles): object {
   const { HostConfig: host = {}, NetworkingConfig, StdinOnce = false } = body;
   const refused = Object.keys(image.Annotations ?? {}).find((key) => runtimeAnnotation.test(key));
@@ -94,21 +94,21 @@ function signalNumber(signal: string): number {
   return end ? realTime[end as keyof typeof realTime] + Number(offset) : constants.signals[signal as NodeJS.Signals];
 }
 
-/** Podman takes a check whole, from the body or from the image. If the agent needs none, it runs none. */
+/** Merges the health checks of body and image, because Podman takes one of them whole. If the agent needs none, it runs none. */
 function healthOf(own: HealthConfig | undefined, ofImage: HealthConfig | null | undefined): HealthConfig {
   const given = [ofImage, own].flatMap((one) => Object.entries(one ?? {}).filter(([, value]) => value));
   const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(given) };
   return own && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
 }
 
-/** Podman keeps one file, and empties it at the limit. */
+/** Converts the log limits to one size: Podman keeps one file, and empties it at the limit. */
 function logsOf({ LogConfig: logs }: HostConfig): object {
   if (logs?.Type === 'none') return { driver: 'none' };
   const { 'max-file': files = '2', 'max-size': size = '16m' } = (logs?.Config ?? {}) as Record<string, string>;
   return { driver: 'k8s-file', size: Number.parseInt(size) * (size.endsWith('m') ? 2 ** 20 : 1) * Number(files) };
 }
 
-/** For a user other than root, Podman makes each added capability an ambient one. With SETUID, that user would be root. */
+/** Converts privileges. For a user other than root, Podman makes each added capability ambient; with SETUID, that user would be root. */
 function rightsOf(host: HostConfig, user: string): object {
   const added = (host.CapAdd ?? []) as string[];
   const common = { privileged: host.Privileged, groups: host.GroupAdd, read_only_filesystem: host.ReadonlyRootfs, read_write_tmpfs: false };
@@ -157,7 +157,7 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
   };
 }
 
-/** Podman refuses options for access times, and those of the kernel except `size` and `mode`. It passes the text of a mode on as it is. */
+/** Converts tmpfs options. Podman refuses those for access times, and the kernel's except `size` and `mode`, whose text it passes on. */
 function tmpfsOptionsOf(text: string): string[] {
   const own = text.split(',').filter((option) => option !== '' && !option.endsWith('atime'));
   const usual = ['exec', 'suid', 'dev'].filter((name) => !own.includes(name)).map((name) => `no${name}`);
@@ -181,7 +181,7 @@ function namespaceOf(mode: string | undefined): object | undefined {
   return nsmode ? { nsmode, value } : undefined;
 }
 
-/** Whether the container has a network namespace of its own, on a bridge. */
+/** Checks whether the container has a network namespace of its own, on a bridge. */
 export function isOnBridge({ NetworkMode: mode = '' }: HostConfig): boolean {
   return !/^(host$|none$|container:)/.test(mode);
 }

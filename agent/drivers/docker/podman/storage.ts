@@ -7,7 +7,7 @@ import type { PodmanImage } from './spec.ts';
 /** Without an owner, Podman gives a volume to the user of its first container, also a volume with restored data. */
 const ownedByRoot = 'uid=0';
 
-/** Podman takes `nginx` for any local image whose name ends like that, also from the registry of another deployer. An id stays as it is. */
+/** Expands an image name, but no id. Podman takes `nginx` for any local image whose name ends like that, even from another registry. */
 const exact = (name: string): string => (/^[0-9a-f]{64}$/.test(name) ? name : fullReference(name));
 
 export function pullImage({ docker }: Apis, request: Request): Promise<unknown> {
@@ -17,7 +17,7 @@ export function pullImage({ docker }: Apis, request: Request): Promise<unknown> 
   return docker({ ...request, options: { ...request.options, fromImage: referenceOf(exact(name)).name } });
 }
 
-/** Only Podman's own API has all fields. */
+/** Reads an image by both APIs: only Podman's own has all fields. */
 async function readImage({ docker, libpod }: Apis, name: string): Promise<[Docker.ImageInspectInfo, PodmanImage]> {
   const found = await docker<Docker.ImageInspectInfo>({ method: 'GET', path: `/images/${exact(name)}/json` });
   return [found, await libpod({ method: 'GET', path: `/images/${found.Id.replace('sha256:', '')}/json` })];
@@ -32,10 +32,10 @@ export async function inspectImage(apis: Apis, name: string): Promise<object> {
   return withDockersNames({ ...found, Config: { ...found.Config, ...(Healthcheck && { Healthcheck }) } });
 }
 
-/** Docker leaves its own registry out. */
+/** Shortens the name of an image as Docker does, which leaves its own registry out. */
 const short = (name: string): string => name.replace(/^docker\.io\/(library\/(?=[^/]+$))?/, '');
 
-/** Podman lists digests that are no names of an image. By such a one it would remove the image, with a name that the caller has not given. */
+/** Removes an image by one of its names. Podman also lists other digests, by which it would remove names that the caller has not given. */
 export async function removeImage({ docker, libpod }: Apis, request: Request, name: string): Promise<unknown> {
   if (name.includes('@')) {
     const images = await libpod<{ Names?: string[] | null }[]>({ method: 'GET', path: '/images/json' });
@@ -44,20 +44,20 @@ export async function removeImage({ docker, libpod }: Apis, request: Request, na
   return docker({ ...request, path: `/images/${exact(name)}?` });
 }
 
-/** Docker has digests only for images from a registry. */
+/** Returns the image with tags and digests as Docker lists them: it has digests only for images from a registry. */
 export function withDockersNames<Image extends Pick<Docker.ImageInfo, 'RepoDigests' | 'RepoTags'>>(image: Image): Image {
   const digests = (image.RepoDigests ?? []).filter((name) => name.includes('@') && !name.startsWith('localhost/'));
   const tags = (image.RepoTags ?? []).filter((name) => !name.includes('@'));
   return { ...image, RepoTags: tags.map(short), RepoDigests: digests.map(short) };
 }
 
-/** An existing volume stays as it is. */
+/** Creates a volume that root owns. An existing volume stays as it is. */
 export function createVolume({ docker }: Apis, { DriverOpts: options = {}, ...volume }: Docker.VolumeCreateOptions): Promise<unknown> {
   const o = [options['o'] ?? [], ownedByRoot].flat().join();
   return docker({ method: 'POST', path: '/volumes/create', options: { ...volume, DriverOpts: { ...options, o } } });
 }
 
-/** Without the option that `createVolume` adds. */
+/** Returns the volume without the option that `createVolume` adds. */
 export function asDockersVolume(volume: Docker.VolumeInspectInfo): Docker.VolumeInspectInfo {
   const { UID: uid, o = '', ...options } = volume.Options ?? {};
   if (uid !== '0') return volume;

@@ -59,7 +59,7 @@ function listen({ host, port, udp }: Extract<Request, { do: 'listen' }>): Promis
   });
 }
 
-/** The greeting; `refused`, or `silent` if there is no answer. */
+/** Connects, and returns the greeting; `refused`, or `silent` if there is no answer. */
 function dial({ host, port, from, fromPort = 0, udp, silentMs }: Dial, keep = false): Promise<string> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => finish('silent'), silentMs);

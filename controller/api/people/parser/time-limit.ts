@@ -2,13 +2,13 @@
 import { createContext, runInContext } from 'node:vm';
 import { PhotonError } from '#model/core/errors.ts';
 
-/** The processor time that this thread has used. */
+/** Returns the processor time that this thread has used. */
 export function processorMs(): number {
   const { system, user } = process.threadCpuUsage();
   return (system + user) / 1000;
 }
 
-/** The refusal of an input that exceeds a limit. */
+/** Returns the error for an input that exceeds a limit. */
 export function tooCostly(limit: 'in time' | 'within its limit of memory'): PhotonError {
   return new PhotonError('too_large', `the controller could not process this input ${limit}; nothing was written`, {
     next: 'Split it into smaller files or stacks, or use direct access to the store',

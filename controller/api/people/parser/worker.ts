@@ -30,7 +30,7 @@ export class ParserWorker {
     this.#clock = clock;
   }
 
-  /** Throws what the parser throws, `too_large` at a limit, and `aborted` after `close`. */
+  /** Runs a parser in the worker. Throws what the parser throws, `too_large` at a limit, and `aborted` after `close`. */
   async run(request: ParseRequest): Promise<unknown> {
     const answer = await this.#queue.add(() => this.#ask(request));
     if ('value' in answer) return answer.value;

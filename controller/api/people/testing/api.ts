@@ -36,7 +36,7 @@ export interface TestRequest {
 
 export type TestApi = Awaited<ReturnType<typeof startTestApi>>;
 
-/** A cluster `demo` with the APIs of some controllers, and no leader. The caller must call `close`. */
+/** Starts a cluster `demo` with the APIs of some controllers, and no leader. The caller must call `close`. */
 export async function startTestApi(controllers = 1, log = silentLog) {
   const clusterId = 'demo';
   const store = new MemoryStore(systemClock).client('controller');
@@ -75,13 +75,13 @@ export async function startTestApi(controllers = 1, log = silentLog) {
     url,
     put,
     send,
-    /** A certificate that the store lists until its `close`. */
+    /** Returns a certificate that the store lists until its `close`. */
     async certificate(role: DirectRole, user: string = role): Promise<ClientIdentity> {
       const identity = await registerClient({ ...ports, user, role });
       identities.push(identity);
       return identity;
     },
-    /** The headers of a new API token. */
+    /** Returns the headers of a new API token. */
     async token(roles: RoleBinding[], user = 'pipeline'): Promise<{ authorization: string }> {
       const credentials = new Credentials({ ...ports, audit: openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) }) });
       return { authorization: `Bearer ${(await credentials.create({ type: 'token', user, roles, sources: [] })).secret}` };

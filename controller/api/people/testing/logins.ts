@@ -10,7 +10,7 @@ import type { TestApi, TestRequest } from './api.ts';
 
 type SessionHeaders = Record<'cookie' | typeof sessionKeyHeader, string>;
 
-/** The headers with which the dashboard uses the session of a login. */
+/** Returns the headers with which the dashboard uses the session of a login. */
 export function halvesOf({ body, headers }: Awaited<ReturnType<typeof post>>): SessionHeaders {
   return { cookie: headers['set-cookie']?.[0]?.split(';')[0] ?? '', [sessionKeyHeader]: body['key'] ?? '' };
 }
@@ -24,19 +24,19 @@ export async function post(api: TestApi, path: string, body: unknown, more: Test
   };
 }
 
-/** The secret of a new link. */
+/** Returns the secret of a new link. */
 export async function linkOf(api: TestApi, caller: TestRequest): Promise<string> {
   const { body, status } = await api.call('createLoginLink', {}, caller);
   assert.equal(status, 200, JSON.stringify(body));
   return new URL((body as { url: string }).url).hash.slice(1);
 }
 
-/** A browser that has opened a link of the caller. */
+/** Returns a browser that has opened a link of the caller. */
 export async function browserOf(api: TestApi, caller: TestRequest): Promise<{ headers: SessionHeaders }> {
   return { headers: halvesOf(await post(api, loginPaths.link, { token: await linkOf(api, caller) }, { agent: caller.agent })) };
 }
 
-/** The newest session that the caller depends on; the status if it is refused. */
+/** Returns the newest session that the caller depends on; the status if it is refused. */
 export async function sessionOf(api: TestApi, caller: TestRequest): Promise<CredentialSummary | number | undefined> {
   const { body, status } = await api.call('listSessions', {}, caller);
   return status === 200 ? (body as CredentialSummary[]).find((one) => one.is_current) : status;

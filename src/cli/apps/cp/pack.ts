@@ -11,7 +11,7 @@ import type { UnpackOptions } from './unpack.ts';
 /** The library writes a wrong size from here on. */
 const tooLarge = 8 ** 11;
 
-/** `name`: of `path` in the archive; empty for only the content of a directory. Throws the errors of the file system. */
+/** Writes the archive of `path`. `name`: its name there; empty for only a directory's content. Throws the errors of the file system. */
 export async function pack(path: string, name: string, target: Writable, skip: UnpackOptions['skip']): Promise<void> {
   const archive = tar.pack();
   const fill = async (): Promise<void> => {

@@ -25,14 +25,14 @@ export interface Copy {
 
 const longestMessage = 2000;
 
-/** `directory/.` means the content of the directory. */
+/** Checks whether a path means the content of a directory, as `directory/.` does. */
 const isContent = (path: string): boolean => /(^|\/)\.\.?\/*$|^\/+$/.test(path);
 
 function skipper({ terminal }: Context) {
   return (name: string, why: string): void => terminal.err(`${visible(`left out ${name}: ${why}`)}\n`);
 }
 
-/** Throws `invalid_argument` for a wrong local path, `process_failed`, and as `withDebugChannel`. */
+/** Copies from an instance. Throws `invalid_argument` for a wrong local path, `process_failed`, and as `withDebugChannel`. */
 export async function copyOut({ context, followLink, local, remote, streams }: Copy, instance: PlacedInstance): Promise<void> {
   const copy = { action: followLink ? 'read_target' : 'read', path: remote } as const;
   if (local === '-' && streams.stdout.isTTY) throw invalid('an archive would damage the terminal: redirect stdout');
@@ -46,7 +46,7 @@ function invalid(message: string): PhotonError {
   return new PhotonError('invalid_argument', message);
 }
 
-/** The container chooses only whether the source is a directory, never a name. */
+/** Returns a function that gives the local target. The container chooses only whether the source is a directory, never a name. */
 async function localTarget(local: string, remote: string): Promise<(isDirectory: boolean) => Promise<string>> {
   const found = await stat(local).catch(() => undefined);
   if (found && !found.isDirectory() && !found.isFile()) throw invalid(`${local} is no file or directory`);

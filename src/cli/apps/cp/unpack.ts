@@ -19,7 +19,7 @@ const longestHeader = 1024 * 1024;
 /** Characters of the paths of all directories, which stay in memory: enough for about a million. */
 const longestPaths = 100_000_000;
 
-/** Does not destroy `archive` if it fails. Throws `process_failed` for an unsafe or incomplete archive, and the errors of the file system. */
+/** Unpacks `archive`, but does not destroy it on failure. Throws `process_failed` if it is unsafe or incomplete, and file system errors. */
 export async function unpack(archive: Readable, options: UnpackOptions): Promise<void> {
   const over = new AbortController();
   const tree = new Tree(options, over.signal);
@@ -84,7 +84,7 @@ class Tree {
     this.#options.skip(name, `it is a link to ${target}, outside of the copy${isFirst ? '; to copy that, add -L' : ''}`);
   }
 
-  /** Last, because a directory may be read-only. */
+  /** Sets the attributes of the directories. That comes last, because one may be read-only. */
   async finish(): Promise<void> {
     if (!this.#root) throw refused('it is empty');
     for (const [path, attributes] of this.#created.toReversed()) await setAttributes(path, attributes);
@@ -108,21 +108,21 @@ class Tree {
     this.#directories.add(path);
   }
 
-  /** A symbolic link would lead elsewhere from another directory. */
+  /** Adds a hard link, but only to a regular file: a symlink would lead elsewhere from another directory. */
   async #addHardLink(path: string, existing: string, name: string): Promise<void> {
     if ((await lstat(existing).catch(() => undefined))?.isFile()) return replace(path, (temporary) => link(existing, temporary));
     this.#options.skip(name, 'it is a hard link to no regular file');
   }
 }
 
-/** `depth`: the directories between the target and the link. A `..` after a name counts as outside: that name may be a link. */
+/** Checks whether a link at `depth` below the target stays inside. A `..` after a name counts as outside: that name may be a link. */
 function staysInside(target: string, depth: number): boolean {
   const parts = partsOf(target);
   const ups = parts.lastIndexOf('..') + 1;
   return !target.startsWith('/') && ups <= depth && parts.slice(0, ups).every((part) => part === '..');
 }
 
-/** A rename follows no link, and fails for a directory. */
+/** Creates a file under a temporary name and renames it: a rename follows no link, and fails for a directory. */
 async function replace(path: string, create: (temporary: string) => Promise<void>): Promise<void> {
   const temporary = join(dirname(path), `.photoncloud-${randomBytes(6).toString('hex')}`);
   try {
@@ -140,7 +140,7 @@ async function writeFile(path: string, header: Header, content: Readable, signal
   await setAttributes(path, header);
 }
 
-/** Other users of this machine may not write. */
+/** Sets time and mode, without write access for other users of this machine. */
 async function setAttributes(path: string, { mode, mtime }: Attributes): Promise<void> {
   await utimes(path, mtime, mtime);
   await chmod(path, mode & 0o775);

@@ -22,7 +22,7 @@ export interface AgentSettings extends MachineSettings {
   cluster: ClusterSection;
 }
 
-/** Throws `invalid_config` if the file is missing or incomplete. */
+/** Reads the agent's configuration. Throws `invalid_config` if the file is missing or incomplete. */
 export async function readAgentSettings(file: string, env: Readonly<Record<string, string | undefined>>): Promise<AgentSettings> {
   const table = (await readTable(file)) as {
     data_dir?: string;
@@ -54,7 +54,7 @@ export interface AgentOptions {
 }
 
 /**
- * The store of this machine's agent, for commands that name no store. Throws `invalid_config` if `agentConfig` is not a valid
+ * Returns the store of this machine's agent, for commands that name no store. Throws `invalid_config` if `agentConfig` is not a valid
  * configuration.
  */
 export async function storeOfAgent({ agentConfig, env }: AgentOptions): Promise<ClusterSection | undefined> {
@@ -64,7 +64,7 @@ export async function storeOfAgent({ agentConfig, env }: AgentOptions): Promise<
   return isKnown(settings) ? storeOf(settings.value, systemClock.now()) : undefined;
 }
 
-/** The store as the agent reaches it: at its last known endpoints, with the node's own certificate if none is configured. */
+/** Returns the store as the agent reaches it: at its last known endpoints, with the node's own certificate if none is configured. */
 async function storeOf({ cluster, dataDir, nodeId }: AgentSettings, nowMs: number): Promise<ClusterSection> {
   const paths = pathsOf(dataDir);
   const kept = await known(async () => JSON.parse(await readFile(paths.storePlace, 'utf8')) as unknown);
@@ -97,7 +97,7 @@ export async function gatherAgent(settings: AgentSettings, nowMs: number): Promi
   };
 }
 
-/** The agent lets the group of the sidecars read their configuration. Undefined: they run as the agent's user. */
+/** Returns the group that may read the sidecars' configuration; undefined if they run as the agent's user. */
 async function sidecarGidOf(meshConfig: string): Promise<number | undefined> {
   const found = await stat(meshConfig).catch(() => undefined);
   return found && (found.mode & 0o040) !== 0 ? found.gid : undefined;

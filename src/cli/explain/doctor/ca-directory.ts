@@ -8,7 +8,7 @@ import type { DirectoryFacts } from '#plan/explain/doctor/facts.ts';
 import { known } from '#ops/store/known.ts';
 import { secretsBelow } from './key-files.ts';
 
-/** Throws if the directory can't be read. */
+/** Reads the facts of a CA directory. Throws if the directory can't be read. */
 export async function gatherAuthorities(path: string, passphrase: string | undefined): Promise<DirectoryFacts> {
   const { uid } = await stat(path);
   await access(path, constants.R_OK);

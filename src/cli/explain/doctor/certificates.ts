@@ -20,13 +20,13 @@ interface Files {
   bundle: string;
 }
 
-/** The roots in a file; none if it is missing, empty or invalid. */
+/** Returns the roots in a file; none if it is missing, empty or invalid. */
 export async function rootsIn(file: string): Promise<X509Certificate[]> {
   const text = (await read(file)) ?? '';
   return unlessThrown(() => trustAnchors(text)) ?? [];
 }
 
-/** The node's newest complete certificate. */
+/** Returns the node's newest complete certificate. */
 export async function nodeHolder(identity: SpiffeIdentity, directory: string, nowMs: number): Promise<HolderFacts> {
   const certificate = await known(async () => {
     const names = (await namesIn(directory)).filter((name) => /^[0-9a-f]{64}$/.test(name));
@@ -70,7 +70,7 @@ async function configuredFiles(paths: AgentPaths, service: string): Promise<File
   return { cert, key, bundle };
 }
 
-/** Undefined if the certificate or its key is missing or invalid. */
+/** Reads a certificate; undefined if it or its key is missing or invalid. */
 async function certificateOf(files: Files, identity: SpiffeIdentity, nowMs: number): Promise<OwnCertificate | undefined> {
   const [cert, key] = await Promise.all([files.cert, files.key].map(read));
   if (cert === undefined || key === undefined) return undefined;

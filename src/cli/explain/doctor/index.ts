@@ -68,14 +68,14 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
 }
 
-/** Empty also if this user can't read the agent's files, which the check `agent` reports. */
+/** Reports if the mesh cuts this machine off. Finds nothing if this user can't read the agent's files, which the check `agent` reports. */
 async function checkMesh({ agentConfig = defaultConfigFile, env }: DoctorOptions): Promise<Finding[]> {
   const state = await known(async () => readWireguardState(diskFiles, pathsOf((await readAgentSettings(agentConfig, env)).dataDir)));
   const cut = isKnown(state) && (await findCutOff(state.value));
   return cut ? [{ check: 'wireguard', result: 'fail', ...cut }] : [];
 }
 
-/** Undefined through the API: the facts about this machine's keys stay here. */
+/** Reads the facts of this machine; undefined through the API, as the facts about its keys stay here. */
 async function localFacts(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<LocalFacts | undefined> {
   const { endpoints, terminal } = context;
   if (endpoints.length === 0) {

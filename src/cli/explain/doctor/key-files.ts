@@ -3,7 +3,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { FileFacts } from '#plan/explain/doctor/facts.ts';
 
-/** Sorted by path, with the directory itself first; empty if the directory does not exist. `sidecarGid`: group of the sidecars. */
+/** Lists key files and their directories by path; empty if the directory does not exist. `sidecarGid`: group of the sidecars. */
 export async function secretsBelow(directory: string, sidecarGid?: number): Promise<FileFacts[]> {
   const own = await factsOf(directory, true, sidecarGid);
   if (!own) return [];
@@ -18,7 +18,7 @@ export async function secretsBelow(directory: string, sidecarGid?: number): Prom
   return found;
 }
 
-/** Undefined if the file no longer exists: agents replace certificates. */
+/** Reads the mode and owner of a file; undefined if it no longer exists, as agents replace certificates. */
 async function factsOf(path: string, directory: boolean, sidecarGid: number | undefined): Promise<FileFacts | undefined> {
   try {
     const { gid, mode, uid } = await stat(path);

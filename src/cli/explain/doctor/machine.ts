@@ -46,7 +46,7 @@ async function isolationBy(table: string | undefined): Promise<'on' | 'missing' 
   return (await listTable(table)) === undefined ? 'missing' : 'on';
 }
 
-/** Undefined for Podman, which has no daemon that could stop its containers. */
+/** Reads the facts of dockerd; undefined for Podman, which has no daemon that could stop its containers. */
 async function dockerdAt(socketPath: string): Promise<DockerdFacts | undefined> {
   const version = await readEngineVersion(socketPath);
   const info = await askEngine(socketPath, '/info', version);
@@ -56,7 +56,7 @@ async function dockerdAt(socketPath: string): Promise<DockerdFacts | undefined> 
   return { version: found, runc, liveRestore: info['LiveRestoreEnabled'] === true, missingLimits: missingLimits(info) };
 }
 
-/** The systemd unit that runs the agent; undefined if systemd does not run it. */
+/** Returns the systemd unit that runs the agent; undefined if systemd does not run it. */
 async function unitOfAgent(configFile: string): Promise<{ name: string; killMode: string } | undefined> {
   const pid = await agentPid(configFile);
   if (pid === undefined) {
@@ -80,7 +80,7 @@ async function agentPid(configFile: string): Promise<string | undefined> {
   return undefined;
 }
 
-/** Whether the store runs on this machine with --same-user, as the store of `dev` does. With TLS the flag has no effect. */
+/** Checks whether the store runs on this machine with --same-user, as the store of `dev` does. With TLS the flag has no effect. */
 export async function servesOneUser(endpoints: readonly string[]): Promise<boolean> {
   const stores = await processesGiven('--same-user');
   return endpoints.every((endpoint) => {

@@ -6,7 +6,7 @@ import { pathsOf } from '#model/nodes/node-files.ts';
 
 const bounds = { timeoutMs: 5000, largestAnswer: 64 * 1024 * 1024 };
 
-/** The answer of each sidecar to a GET request. Throws `not_found` if no sidecar runs, or the error of a failed request. */
+/** Returns the answer of each sidecar to a GET request. Throws `not_found` if no sidecar runs, or the error of a failed request. */
 export async function askSidecars<T>(dataDir: string, path: string): Promise<T[]> {
   const { mesh } = pathsOf(dataDir);
   const names = await readdir(mesh).catch((cause: unknown) => {
@@ -25,7 +25,7 @@ export async function askSidecars<T>(dataDir: string, path: string): Promise<T[]
   });
 }
 
-/** Undefined if no process listens on the socket any more. */
+/** Asks one sidecar; undefined if no process listens on the socket any more. */
 async function ask<T>(socketPath: string, path: string): Promise<T | undefined> {
   try {
     const { status, text } = await exchange({ socketPath, method: 'GET', path, headers: { host: 'sidecar' } }, bounds);

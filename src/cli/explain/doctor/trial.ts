@@ -7,7 +7,7 @@ import { findBeside } from '#platform/system/exec.ts';
 
 const program = 'photoncloud-agent';
 
-/** `onStart` is called before the seconds that it takes. */
+/** Runs the trial. `onStart` is called before the seconds that it takes. */
 export async function runTrial(configFile: string, onStart: () => void): Promise<Known<Trial>> {
   if (process.getuid?.() !== 0) return { unknown: 'only root can try the network of containers', next: 'run the command as root' };
   const path = await findBeside(program);

@@ -38,7 +38,7 @@ const shared: Column[] = [
 /** The disk with the least free space. */
 const disk: Column = { name: 'DISK', cell: ({ disks = [] }) => fullestOf(disks) };
 
-/** `widths`: as for `renderTable`. */
+/** Renders the table. `widths`: as for `renderTable`. */
 export function tableOf(subject: Subject, rows: readonly Row[], colour: boolean, widths: number[]): string {
   const columns = [...own[subject], ...shared, ...(subject === 'nodes' ? [disk] : [])];
   const cells = rows.map((row) => columns.map(({ cell }) => cell(row)));
@@ -50,7 +50,7 @@ export function tableOf(subject: Subject, rows: readonly Row[], colour: boolean,
   );
 }
 
-/** `91% of 256 MiB`; without a share, only the limit. */
+/** Formats `91% of 256 MiB`; without a share, only the limit. */
 function shareCell(share: number | undefined, limit: string): Cell {
   if (share === undefined) return { text: limit };
   const tone = share >= 0.9 ? ('bad' as const) : share >= 0.75 ? ('warn' as const) : undefined;

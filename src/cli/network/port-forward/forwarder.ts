@@ -57,7 +57,7 @@ export class Forwarder {
   }
 }
 
-/** Whether the machine does not have the address, as without IPv6. */
+/** Checks whether the machine does not have the address, as without IPv6. */
 function lacksAddress(thrown: unknown): boolean {
   const { code } = (thrown as PhotonError).cause as NodeJS.ErrnoException;
   return code === 'EADDRNOTAVAIL' || code === 'EAFNOSUPPORT';

@@ -12,12 +12,12 @@ import { isIndirect, nothingReserved } from '#plan/grants/reserved.ts';
 
 const kinds = ['service', 'service-status', 'grant'] as const;
 
-/** The keys that `missingGrant` reads. */
+/** Returns the keys that `missingGrant` reads. */
 export function grantKeys(clusterId: string, service: string): string[] {
   return kinds.map((kind) => keyOf(clusterId, kind, service));
 }
 
-/** The failure of a service whose status waits for a grant; undefined if it does not. With `run`, only if that run waits too. */
+/** Returns the failure of a service whose status waits for a grant; undefined if it does not. With `run`, only if that run waits too. */
 export function missingGrant(clusterId: string, mirror: Mirror, name: string, run?: JobRun): Progress | undefined {
   if (run && (run.desired === 'stopped' || run.ending !== undefined || run.tasks?.some(({ state }) => state === 'running')))
     return undefined;

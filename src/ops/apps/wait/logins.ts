@@ -7,10 +7,10 @@ import { registryHostOf } from '#plan/images/reference.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 
-/** What `missingLogin` reads besides the service and its status. */
+/** Returns the prefix that `missingLogin` reads besides the service and its status. */
 export const loginPrefix = (clusterId: string): string => prefixOf(clusterId, 'secret');
 
-/** The failure of a service whose status waits for a login; undefined if it does not. */
+/** Returns the failure of a service whose status waits for a login; undefined if it does not. */
 export function missingLogin(clusterId: string, mirror: Mirror, name: string): Progress | undefined {
   const read = (kind: 'service' | 'service-status' | 'secret', ...ids: string[]) => {
     const kv = mirror.get(keyOf(clusterId, kind, ...ids));

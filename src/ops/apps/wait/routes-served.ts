@@ -17,7 +17,7 @@ import type { Mirror } from '#store/mirror.ts';
 import { validIn } from '#ops/store/mirrored-records.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 
-/** The store prefixes that `routeChecker` reads. */
+/** Returns the store prefixes that `routeChecker` reads. */
 export function routePrefixes(clusterId: string): string[] {
   return (['service', 'service-status', 'ingress', 'node', 'liveness'] as const).map((kind) => prefixOf(clusterId, kind));
 }

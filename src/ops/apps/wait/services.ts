@@ -25,7 +25,7 @@ export function waitServices(context: OpContext, { targets, timeoutMs }: { targe
   return waitRows(context, serviceRows(context, targets), timeoutMs);
 }
 
-/** The rows of `waitServices`, for operations that also wait for other things. */
+/** Returns the rows of `waitServices`, for operations that also wait for other things. */
 export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]): Rows {
   const routes = routeChecker(clusterId);
   const names = new Set(targets.map(({ service }) => service));

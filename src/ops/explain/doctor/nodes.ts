@@ -15,12 +15,12 @@ const atOnce = 32;
 /** A search for the MTU waits a second for each size that is lost. */
 const answerMs = 90_000;
 
-/** By node. Throws `api_denied`. */
+/** Asks each node about its system. Throws `api_denied`. */
 export function readSystems(context: AgentsContext, nodes: readonly string[]): Promise<Map<string, Known<OsFacts>>> {
   return askEach(context, nodes, (agents, node, signal) => agents.system(node, signal));
 }
 
-/** Each node connects to the API of its peers, and to the mesh port of one of their instances. Throws `api_denied`. */
+/** Lets each node connect to the API of its peers, and to the mesh port of one of their instances. Throws `api_denied`. */
 export async function tryPairs(context: AgentsContext, nodes: readonly string[]): Promise<PairFacts> {
   const alive = new Set((await listKind(context, 'liveness')).flatMap(idsOfFound));
   const chosen = choosePeers(nodes.filter((node) => alive.has(node)));

@@ -18,7 +18,7 @@ import { entryOf, readOne } from '#ops/store/read.ts';
 /** Sends one request from the caller's machine. It does not throw. */
 export type FetchRoute = (request: RouteRequest) => Promise<RouteAnswer>;
 
-/** What the nodes that have a table of routes answer. */
+/** Fetches the routes of each ingress node's table through that node. */
 export async function fetchRoutes(context: OpContext, nodes: readonly Node[], fetchRoute: FetchRoute): Promise<IngressFacts[]> {
   const facts = nodes
     .filter(({ roles }) => roles?.includes(ingressRole))

@@ -19,7 +19,7 @@ import type { Snapshot } from '#platform/system/restic.ts';
 import { type Databases, findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
 import { runOnEach, type Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
-import { type BackupContext, dumpPath, isFinished, savedOf, Session, sqliteFilePrefix, tags } from './session.ts';
+import { type BackupContext, dumpPath, isFinished, toSaved, Session, sqliteFilePrefix, tags } from './session.ts';
 
 const hookMs = 600_000;
 const startMs = 60_000;
@@ -298,7 +298,7 @@ async function resultOf({ run, session }: Attempt) {
   const all = await session.restic.snapshots();
   const own = all.find((snapshot) => snapshot.tags.includes(orderTag(run)));
   if (!own) throw new PhotonError('process_failed', 'the repository does not list the new snapshot');
-  return { all, own, progress: { snapshot: savedOf(own), snapshots: all.filter(isFinished).slice(0, mostListed).map(savedOf) } };
+  return { all, own, progress: { snapshot: toSaved(own), snapshots: all.filter(isFinished).slice(0, mostListed).map(toSaved) } };
 }
 
 /** Deletes old snapshots and returns the result. The backup has succeeded even if the target refuses to delete. */

@@ -22,7 +22,7 @@ import { directoriesAmong } from './backup.ts';
 import { findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
 import { runOnEach, type Shown } from './sandbox.ts';
 import { requireSpace, scratchOf, whileSpaceLasts, withDirectory } from './scratch.ts';
-import { type BackupContext, dumpPath, isFinished, savedOf, Session, tags } from './session.ts';
+import { type BackupContext, dumpPath, isFinished, toSaved, Session, tags } from './session.ts';
 
 /** In the first volume: a dump that the service has no `load` for. */
 const unloadedDump = 'photoncloud.dump';
@@ -141,7 +141,7 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   const problems = [result.problem ?? [], names !== '' ? `the backup ${snapshot.id} does not have ${names}` : []].flat();
   return {
     ...result,
-    ...(newer.length > 0 && { snapshots: newer.map(savedOf) }),
+    ...(newer.length > 0 && { snapshots: newer.map(toSaved) }),
     ...(problems.length > 0 && { problem: problems.join('; ') }),
   };
 }
@@ -276,7 +276,7 @@ async function fill({ clock, scratch }: BackupContext, run: OrderRun, session: S
   const problem = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;
   if (hasDump && !needsLoad) await withFile((file) => scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
   if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
-  const result = { snapshot: savedOf(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
+  const result = { snapshot: toSaved(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
   return { copied, result, shown: shown.slice(0, volumes.length) };
 }
 

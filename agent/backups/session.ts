@@ -75,7 +75,7 @@ export const tags = {
 } as const;
 
 /** Converts a snapshot for the report. Its content is what a restore uses, so a dump without a load does not count. */
-export function savedOf({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
+export function toSaved({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
   const ofFiles = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
   return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : ofFiles };
 }

@@ -25,7 +25,7 @@ export function nodeCertificates(
 }
 
 /** Returns the path of the file that marks a certificate that has not expired, but that controllers refuse. */
-const markOf = ({ certFile }: CertificateView): string => `${dirname(certFile)}/refused`;
+const refusedFile = ({ certFile }: CertificateView): string => `${dirname(certFile)}/refused`;
 
 /** Checks whether this machine has joined. `invalid`: it has, but its certificate has expired or is known to be refused. */
 export async function hasJoined(config: AgentConfig, files: Files, clock: Clock): Promise<boolean | 'invalid'> {
@@ -33,7 +33,7 @@ export async function hasJoined(config: AgentConfig, files: Files, clock: Clock)
   await certificates.scan();
   const certificate = certificates.current();
   if (!certificate) return false;
-  return certificate.state === 'expired' || (await files.read(markOf(certificate))) !== undefined ? 'invalid' : true;
+  return certificate.state === 'expired' || (await files.read(refusedFile(certificate))) !== undefined ? 'invalid' : true;
 }
 
 /** Saves that controllers refuse the certificate. If the disk is full, the next run of the agent does it. */
@@ -41,7 +41,7 @@ export async function noteRefused(config: AgentConfig, files: Files, clock: Cloc
   const certificates = nodeCertificates(config, files, clock);
   await certificates.scan();
   const certificate = certificates.current();
-  if (certificate) await files.write(markOf(certificate), '', 0o600).catch(() => undefined);
+  if (certificate) await files.write(refusedFile(certificate), '', 0o600).catch(() => undefined);
 }
 
 /** Adds revocation and issuer facts to a certificate from disk. */

@@ -172,7 +172,7 @@ async function checkCeiling({ kind, path }: PathUse, real: string, ceiling: Ceil
 }
 
 /** Returns `MAJOR:MINOR` of a device; undefined for other files. */
-function numberOf(stats: Stats): string | undefined {
+function deviceNumber(stats: Stats): string | undefined {
   if (!stats.isBlockDevice() && !stats.isCharacterDevice()) return undefined;
   const { rdev } = stats;
   return `${(rdev >>> 8) & 0xfff}:${(rdev & 0xff) | ((rdev >>> 12) & 0xfff00)}`;
@@ -184,7 +184,7 @@ async function hasLine(file: string, line: string): Promise<boolean> {
 
 /** Checks whether the kernel has this device under this name. A container that may write to a directory can create any device there. */
 export async function isRealDevice({ real, stats }: Pick<OpenPath, 'real' | 'stats'>): Promise<boolean> {
-  const number = numberOf(stats);
+  const number = deviceNumber(stats);
   const [, name] = /^\/dev\/(.+)$/.exec(real) ?? [];
   if (number === undefined || name === undefined) return false;
   const type = stats.isBlockDevice() ? 'block' : 'char';
@@ -197,7 +197,7 @@ export async function isRealDevice({ real, stats }: Pick<OpenPath, 'real' | 'sta
 async function isDeviceLink(link: string, target: string): Promise<boolean> {
   const stats = link.startsWith('/dev/') && target.startsWith('/dev/') ? await stat(target).catch(() => undefined) : undefined;
   if (!stats || !(await isRealDevice({ real: target, stats }))) return false;
-  return hasLine(`/run/udev/data/${stats.isBlockDevice() ? 'b' : 'c'}${numberOf(stats)}`, `S:${link.slice('/dev/'.length)}`);
+  return hasLine(`/run/udev/data/${stats.isBlockDevice() ? 'b' : 'c'}${deviceNumber(stats)}`, `S:${link.slice('/dev/'.length)}`);
 }
 
 function untrustedLink({ field }: PathUse, link: string, real: string): PhotonError {

@@ -6,7 +6,7 @@
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { plainText } from '#api/agent-protocol.ts';
-import { fieldsOf } from '#api/agent-client.ts';
+import { parseLine } from '#api/agent-client.ts';
 import type { Credentials } from '#api/signer-client.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
@@ -66,7 +66,7 @@ export class Peer {
     const { response } = await this.#request(method, '', signal);
     const bounds = { timeoutMs: method === 'GET' ? answerMs : syncMs, largestAnswer };
     const text = await readBody(response, bounds).catch((error: Error) => Promise.reject(this.#unreachable(error.message)));
-    const { boot, directories, free_bytes: free, message } = fieldsOf(text)[0] ?? {};
+    const { boot, directories, free_bytes: free, message } = parseLine(text)[0] ?? {};
     if (typeof boot !== 'string' || !Array.isArray(directories)) throw this.#refusal(message === undefined ? 0 : 409, message);
     return { boot: boot.slice(0, 64), free_bytes: Number(free), directories: directories.map(String) };
   }
@@ -93,7 +93,7 @@ export class Peer {
     if (refusal === undefined && status <= 200) return open;
     const text = await readBody(open.response, { timeoutMs: refusal === undefined ? answerMs : 0, largestAnswer }).catch(() => '');
     socket.destroy();
-    throw refusal === undefined ? this.#refusal(status, fieldsOf(text)[0]?.['message']) : this.#unreachable(refusal);
+    throw refusal === undefined ? this.#refusal(status, parseLine(text)[0]?.['message']) : this.#unreachable(refusal);
   }
 
   #refusal(status: number, said: unknown): PhotonError {

@@ -97,12 +97,12 @@ export class Cgroups {
   #rootOf(controller: Controller): string | undefined {
     const layout = this.#layout;
     if (layout?.version !== 2) return layout?.[controller];
-    return textOf(join(layout.root, 'cgroup.controllers')).split(/\s+/).includes(controller) ? layout.root : undefined;
+    return readOrEmpty(join(layout.root, 'cgroup.controllers')).split(/\s+/).includes(controller) ? layout.root : undefined;
   }
 
   /** Returns a shared group in each hierarchy where the agent is in a service of systemd, whose limits and end must not affect apps. */
   #outsideUnit(): string[] {
-    return textOf('/proc/self/cgroup')
+    return readOrEmpty('/proc/self/cgroup')
       .split('\n')
       .flatMap((line) => {
         const controllers = /^\d+:(?:name=)?([^:]*):.*\/photoncloud-agent\.service$/.exec(line)?.[1];
@@ -218,13 +218,13 @@ export class Cgroups {
 
 /** Pids in the directories of a group. */
 export function membersOf(groups: readonly string[]): number[] {
-  return [...new Set(groups.flatMap((group) => textOf(join(group, 'cgroup.procs')).match(/\d+/g) ?? []))].map(Number);
+  return [...new Set(groups.flatMap((group) => readOrEmpty(join(group, 'cgroup.procs')).match(/\d+/g) ?? []))].map(Number);
 }
 
 /** Counts the processes that the kernel has killed for lack of memory, from the directories of a group. */
 export function oomKillsIn(groups: readonly string[]): number {
   const files = groups.flatMap((group) => ['memory.events', 'memory.oom_control'].map((file) => join(group, file)));
-  return Math.max(0, ...files.map((file) => Number(/^oom_kill (\d+)$/m.exec(textOf(file))?.[1] ?? 0)));
+  return Math.max(0, ...files.map((file) => Number(/^oom_kill (\d+)$/m.exec(readOrEmpty(file))?.[1] ?? 0)));
 }
 
 function enable(directory: string, controller: string): void {
@@ -233,7 +233,7 @@ function enable(directory: string, controller: string): void {
 }
 
 /** Reads a file; empty if it does not exist, or disappears during the read. */
-export function textOf(path: string): string {
+export function readOrEmpty(path: string): string {
   return unlessThrown(() => readFileSync(path, 'utf8')) ?? '';
 }
 

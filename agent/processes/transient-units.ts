@@ -13,7 +13,7 @@ import type { Clock, Launch, ProcessSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { kernelProcess } from '#platform/system/procfs.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
-import { Cgroups, membersOf, oomKillsIn, textOf } from './cgroups.ts';
+import { Cgroups, membersOf, oomKillsIn, readOrEmpty } from './cgroups.ts';
 
 const directory = '/run/photoncloud-units';
 const cgroupRoot = '/sys/fs/cgroup';
@@ -60,7 +60,7 @@ const ofSandboxed = [
 
 /** Whether this process is the agent's own unit. Any other agent may have other namespaces than those in which systemd starts units. */
 export function isAgentUnit(): boolean {
-  const isUnit = /^0::(\/[^/]+\.slice)+\/photoncloud-agent\.service$/m.test(textOf('/proc/self/cgroup'));
+  const isUnit = /^0::(\/[^/]+\.slice)+\/photoncloud-agent\.service$/m.test(readOrEmpty('/proc/self/cgroup'));
   return isUnit && process.getuid?.() === 0 && hasSystemd();
 }
 
@@ -106,7 +106,7 @@ export class TransientUnits {
 
   /** Lists the app's processes, without the helpers that pass on its last output and save its exit code. `leader`: its first process. */
   members(spec: Named, leader: number | undefined): number[] {
-    const isOfRoot = (pid: number): boolean => /^Uid:\s+0\s/m.test(textOf(`/proc/${pid}/status`));
+    const isOfRoot = (pid: number): boolean => /^Uid:\s+0\s/m.test(readOrEmpty(`/proc/${pid}/status`));
     return membersOf(this.groups(spec)).filter((pid) => {
       const found = kernelProcess(pid);
       return found !== undefined && (found.session === leader || !isOfRoot(pid));
@@ -116,7 +116,7 @@ export class TransientUnits {
   /** Returns how the run with this token ended; undefined unless it has ended in this boot. */
   endOf(name: string, token: string): UnitEnd | undefined {
     const path = this.#file(name, 'end');
-    const [, run, status = '', kills = '0'] = /^(\w+) (\w*) (\d*)\n$/.exec(textOf(path)) ?? [];
+    const [, run, status = '', kills = '0'] = /^(\w+) (\w*) (\d*)\n$/.exec(readOrEmpty(path)) ?? [];
     const saved = run === sha256Hex(token) ? statSync(path, { throwIfNoEntry: false }) : undefined;
     if (!saved) return undefined;
     const signal = (constants.signals as Partial<Record<string, number>>)[`SIG${status}`];
@@ -267,7 +267,7 @@ export class TransientUnits {
     const { name } = spec;
     for (const until = this.#clock.monotonic() + setupTimeoutMs; ; await this.#clock.sleep(pollMs)) {
       const hasEnded = this.endOf(name, token) !== undefined || this.groups(spec).length === 0;
-      const [pid, ...lines] = textOf(this.#file(name, 'setup')).split('\n');
+      const [pid, ...lines] = readOrEmpty(this.#file(name, 'setup')).split('\n');
       if (lines.includes(doneLine)) return Number(pid);
       if (!hasEnded && this.#clock.monotonic() < until) continue;
       const problem = lines.join('\n').trim() || (hasEnded ? `its unit ${this.unitOf(name)} has ended at once` : 'timed out');

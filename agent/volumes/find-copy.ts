@@ -80,7 +80,7 @@ async function hasMatch(path: string, search: readonly string[]): Promise<boolea
 }
 
 /** Returns the path of the identity, beside a named volume's directory: no container sees it, and it is deleted and copied with that. */
-function fileOf(directory: string): string {
+function identityFile(directory: string): string {
   return join(directory, '../photoncloud-copy');
 }
 
@@ -92,8 +92,8 @@ export async function identityBeside(directory: string, identifies: boolean): Pr
   );
   if (failure) return isAbsent(failure) ? undefined : anyCopy;
   try {
-    if (identifies) await writeIdentity(fileOf(directory));
-    return /^[0-9a-f]{16}$/.exec(await readFile(fileOf(directory), 'utf8'))?.[0] ?? anyCopy;
+    if (identifies) await writeIdentity(identityFile(directory));
+    return /^[0-9a-f]{16}$/.exec(await readFile(identityFile(directory), 'utf8'))?.[0] ?? anyCopy;
   } catch (error) {
     return isAbsent(error) && !identifies ? 'new' : anyCopy;
   }
@@ -118,6 +118,6 @@ export async function replaceIfMissing(
   create: () => Promise<unknown> = () => mkdir(directory, { recursive: true, mode: 0o755 }),
 ): Promise<void> {
   if (!(await stat(directory).then(() => false, isAbsent))) return;
-  await rm(fileOf(directory), { force: true });
+  await rm(identityFile(directory), { force: true });
   await create();
 }

@@ -28,7 +28,7 @@ export class WrittenVolumes {
   follow(work: readonly LocalInstance[]): LocalInstance[] {
     const watched = work.filter(isWatched);
     for (const name of this.found.keys()) if (!work.some((one) => one.name === name)) this.found.delete(name);
-    const changed = watched.filter((one) => this.#checked.get(one.name) !== stateOf(one));
+    const changed = watched.filter((one) => this.#checked.get(one.name) !== phaseKey(one));
     if (this.#isRunning) this.#isBehind ||= changed.length > 0;
     else if (changed.length > 0 || (watched.length > 0 && this.#options.clock.monotonic() >= this.#dueMs)) void this.#check(watched);
     return work.filter((one) => !(changed.includes(one) && isRemoved(one)));
@@ -39,7 +39,7 @@ export class WrittenVolumes {
     [this.#isRunning, this.#isBehind] = [true, false];
     const startMs = clock.monotonic();
     const before = JSON.stringify([[...this.#checked], [...this.found]]);
-    const states = new Map(watched.map((one) => [one.name, stateOf(one)]));
+    const states = new Map(watched.map((one) => [one.name, phaseKey(one)]));
     try {
       const written = await store.withData((volume) => watched.some(({ assignment }) => isImageVolume(volume, assignment)));
       for (const { assignment, name } of watched)
@@ -65,6 +65,6 @@ function isRemoved(one: LocalInstance): boolean {
 }
 
 /** Returns a text that changes with the state and readiness of an instance: most apps write before they are ready. */
-function stateOf({ memory, unit }: LocalInstance): string {
+function phaseKey({ memory, unit }: LocalInstance): string {
   return `${unit.known && unit.value?.state} ${memory.probe?.ready}`;
 }

@@ -170,7 +170,7 @@ export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]
       const lines = (rest + (text as string)).split('\n');
       rest = lines.pop() ?? '';
       if (rest.length > longestItem) throw new Error('it sent a line that is too long');
-      yield lines.flatMap(fieldsOf);
+      yield lines.flatMap(parseLine);
     }
   } catch (error) {
     throw unreachable(server, where, error);
@@ -180,7 +180,7 @@ export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]
 }
 
 /** Parses a line as one JSON object. Empty lines and other texts are left out. */
-export function fieldsOf(line: string): Fields[] {
+export function parseLine(line: string): Fields[] {
   const fields = parseJsonObject(line);
   return fields ? [fields] : [];
 }
@@ -230,7 +230,7 @@ async function readAgentError(response: IncomingMessage, server: AgentServer, li
   // Without a readable reason, the status is enough.
   const text = await readBody(response, { timeoutMs: limitMs, largestAnswer: longestItem }).catch(() => '');
   // A controller's own refusal has `detail`.
-  const { detail, message: problem = detail } = fieldsOf(text)[0] ?? {};
+  const { detail, message: problem = detail } = parseLine(text)[0] ?? {};
   const status = response.statusCode ?? 0;
   const reason = typeof problem === 'string' ? plainText(problem.slice(0, 500)) : 'it gave no reason';
   return new PhotonError(codes[status as keyof typeof codes] ?? 'api_unreachable', `${server.name} answered ${status}: ${reason}`, {

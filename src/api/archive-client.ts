@@ -2,7 +2,7 @@
 import { on } from 'node:events';
 import type { WebSocket } from 'ws';
 import { PhotonError } from '#model/core/errors.ts';
-import { fieldsOf } from './agent-client.ts';
+import { parseLine } from './agent-client.ts';
 import { plainText } from './agent-protocol.ts';
 
 /**
@@ -17,7 +17,7 @@ export async function sendArchive(
   let [problem, isSent, bytes] = ['the connection closed', false, 0];
   try {
     for await (const [data] of on(channel, 'message', { close: ['close'], highWaterMark: 16 })) {
-      const [{ message, state } = {}] = fieldsOf(String(data));
+      const [{ message, state } = {}] = parseLine(String(data));
       if (state === 'done') return;
       if (state !== 'send' || isSent) {
         problem = plainText(String(message).slice(0, 500));

@@ -45,7 +45,7 @@ export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
       headers: body ? { 'content-type': 'application/json' } : {},
     };
     const { status, text } = await exchange(request, { timeoutMs, largestAnswer }, body && JSON.stringify(body));
-    return { status, fields: fieldsOf(text) };
+    return { status, fields: parseFields(text) };
   } catch (error) {
     throw unreachable(api, error);
   }
@@ -57,7 +57,7 @@ export function unreachable(api: string, error: unknown): PhotonError {
 }
 
 /** Parses a JSON object; empty for any other text, as then only the status counts. */
-export function fieldsOf(text: string): Record<string, unknown> {
+export function parseFields(text: string): Record<string, unknown> {
   return parseJsonObject(text) ?? {};
 }
 

@@ -7,7 +7,7 @@ import { callbackify } from 'node:util';
 import { PhotonError } from '#model/core/errors.ts';
 import { openResponse, readBody } from '#platform/net/http-request.ts';
 import { contentOf, type RestServer, sendRest } from '#platform/net/rest-relay.ts';
-import { fieldsOf, controllerError, unreachable } from './client.ts';
+import { parseFields, controllerError, unreachable } from './client.ts';
 import { paths, repositoryProtocol } from './protocol.ts';
 import { apisOf, combinedError, type SignerOptions } from './signer-client.ts';
 
@@ -48,7 +48,7 @@ async function connect(options: SignerOptions, orderId: string): Promise<Socket>
         options.onAnswer?.(api, []);
         return (socket as Socket).setKeepAlive(true, idleMs).setNoDelay();
       }
-      const fields = fieldsOf(await readBody(response, { timeoutMs, largestAnswer: 65_536 }));
+      const fields = parseFields(await readBody(response, { timeoutMs, largestAnswer: 65_536 }));
       problems.push(controllerError(api, { status: response.statusCode ?? 0, fields }));
     } catch (error) {
       problems.push(unreachable(api, error));

@@ -15,7 +15,7 @@ import { segmentsOf } from '#ops/write/manifest.ts';
 import { clusterOf, resolveSettings } from '#cli/core/options.ts';
 import { progressOf } from '#plan/apps/rollouts/progress.ts';
 import { renderData } from '#cli/output/result.ts';
-import { statusText, tableOf } from './output/columns.ts';
+import { statusText, recordTable } from './output/columns.ts';
 import { viewOf } from './output/view.ts';
 import { renderTable } from './output/table.ts';
 import { visible } from '#platform/terminal.ts';
@@ -272,7 +272,7 @@ test('a job is not ok if its last completed run has failed', () => {
       listed('job-run', `web/r${at}`, { service: 'web', run_id: `r${at}`, created_at: `${at}`, state }),
     );
     const view = viewOf(0, [listed('service-status', 'web', { ...ready, desired: 0, ready: 0 }), ...runs]);
-    return tableOf('service', [job], view, false).rows[0]?.at(-1)?.text;
+    return recordTable('service', [job], view, false).rows[0]?.at(-1)?.text;
   };
   assert.deepEqual(
     [textAfter(), textAfter('failed', 'succeeded'), textAfter('succeeded', 'failed', 'running')],

@@ -20,7 +20,7 @@ import {
   isAddressTaken,
   isSourceMissing,
   statusOf,
-  wordsOf,
+  messageOf,
 } from '#agent/drivers/docker/api/errors.ts';
 import { DockerEvents } from './events.ts';
 import { checkPortsFree } from './free-ports.ts';
@@ -503,7 +503,7 @@ class DockerEngine implements ContainerEngine {
       await this.#work.getContainer(found.Id).start();
     } catch (error) {
       if (statusOf(error) === 304) return;
-      if (wordsOf(error).includes(`path does not exist: ${this.#options.filesDirectory}/`))
+      if (messageOf(error).includes(`path does not exist: ${this.#options.filesDirectory}/`))
         throw new PhotonError('unit_broken', `could not start container ${short}: its configuration files are missing`, { cause: error });
       const address = isAddressTaken(error) ? fixedAddressOf(found) : undefined;
       throw engineError(error, `start container ${short}`, address === undefined ? {} : { address });
@@ -548,7 +548,7 @@ class DockerEngine implements ContainerEngine {
       await this.#work.getContainer(id).kill({ signal });
       return true;
     } catch (error) {
-      if (statusOf(error) === 404 || (statusOf(error) === 409 && /is not running/i.test(wordsOf(error)))) return false;
+      if (statusOf(error) === 404 || (statusOf(error) === 409 && /is not running/i.test(messageOf(error)))) return false;
       throw engineError(error, `signal container ${id.slice(0, 12)}`);
     }
   }

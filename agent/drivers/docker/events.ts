@@ -5,7 +5,7 @@ import type { Readable } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import type Docker from 'dockerode';
-import { socketProxyError, wordsOf } from '#agent/drivers/docker/api/errors.ts';
+import { socketProxyError, messageOf } from '#agent/drivers/docker/api/errors.ts';
 import { labelNames } from './container-spec.ts';
 
 export interface EventOptions {
@@ -97,7 +97,7 @@ export class DockerEvents {
       } catch (error) {
         const refusal = this.#failures === 0 ? socketProxyError(error, 'follow the events of the engine') : undefined;
         if (refusal) log.warn({ err: refusal }, 'the agent sees changes of containers late');
-        else if (!this.#closing.signal.aborted) log.debug({ reason: wordsOf(error) }, 'docker event stream ended');
+        else if (!this.#closing.signal.aborted) log.debug({ reason: messageOf(error) }, 'docker event stream ended');
       }
       this.#cut();
       onLive(false);

@@ -14,7 +14,7 @@ import type { PullGuard } from '#agent/network/firewall/pull-guard.ts';
 import type { PushStore } from '#agent/core/driver.ts';
 import { fullReference, isImageId, isTagged, referenceOf, registryHostOf, repositoryOf } from '#plan/images/reference.ts';
 import { labelNames } from './container-spec.ts';
-import { engineError, pullAdvice, pullProblem, statusOf, wordsOf } from '#agent/drivers/docker/api/errors.ts';
+import { engineError, pullAdvice, pullProblem, statusOf, messageOf } from '#agent/drivers/docker/api/errors.ts';
 import { findLogin } from '#registry/logins.ts';
 import { imageReference } from '#model/apps/startable.ts';
 
@@ -323,7 +323,7 @@ function missing(image: string, words: string): PhotonError {
 /** Converts the error of a pull. The engine reports an unreachable registry with status 500; for the caller the image is missing. */
 function pullError(thrown: unknown, image: string): PhotonError {
   const error = engineError(thrown, `pull ${image}`);
-  return statusOf(thrown) === undefined || error.code === 'engine_unreachable' ? error : missing(image, wordsOf(thrown));
+  return statusOf(thrown) === undefined || error.code === 'engine_unreachable' ? error : missing(image, messageOf(thrown));
 }
 
 /** Reads the stream and returns its first error: a failed pull also has status 200. */

@@ -18,7 +18,7 @@ import type { Log, UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
 import { engineError } from '#agent/drivers/docker/api/errors.ts';
 import { type ContainerMounts, isFileOfVolume, mayStartUnchecked } from './mounts.ts';
-import { joinedOf } from './observed-unit.ts';
+import { joinedId } from './observed-unit.ts';
 import { isLayerInUse } from './pins.ts';
 import type { EngineStorage } from './storage.ts';
 import type { DockerVolumes } from './volumes.ts';
@@ -66,7 +66,7 @@ export class MountTargets {
     // Only root can read Docker's directories.
     if (process.getuid?.() !== 0) return start();
     // A hook has only the volumes of its app, and what the app has passed to it ends with it: it must not make them shared for good.
-    if (orderOf(found.Config.Labels) !== undefined && joinedOf(found) !== undefined)
+    if (orderOf(found.Config.Labels) !== undefined && joinedId(found) !== undefined)
       return this.#inTurn(volumes, async () => {
         const shared = mounts.map((mount) => ({ ...mount, isShared: mount.volume !== undefined }));
         await this.#check(found, shared, await this.#oldRunc());
@@ -195,7 +195,7 @@ export class MountTargets {
 
   /** Marks the volumes of containers with a common namespace as shared. Waits for a start that has checked one of them already. */
   async #noteJoined(found: Docker.ContainerInspectInfo, volumes: readonly string[]): Promise<void> {
-    const id = joinedOf(found);
+    const id = joinedId(found);
     if (id === undefined) return;
     const target = await this.#options.docker
       .getContainer(id)

@@ -6,7 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { hostSubnets, interfaceNames, isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { NetworkStore, UnitNetwork } from '#platform/ports.ts';
 import { restoreDockerChains } from '#platform/system/local-calls.ts';
-import { engineError, statusOf, wordsOf } from '#agent/drivers/docker/api/errors.ts';
+import { engineError, statusOf, messageOf } from '#agent/drivers/docker/api/errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
 import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import { freeSubnets, ipv6SubnetOf, parsePool } from './subnets.ts';
@@ -173,11 +173,11 @@ export class DockerNetworks implements NetworkStore {
       if (this.#options.isPodman) return await this.#existing(name);
       return { ...network, ...bridgeOf({ Id: id }, await interfaceNames()) };
     } catch (error) {
-      if (/overlap|conflicts with network|already in use/i.test(wordsOf(error))) return undefined;
+      if (/overlap|conflicts with network|already in use/i.test(messageOf(error))) return undefined;
       const existing = statusOf(error) === 409 ? await this.#existing(name) : undefined;
       if (existing) return existing;
       // After a flush that no agent has seen. The next attempt then succeeds.
-      if (/No chain\/target\/match/.test(wordsOf(error))) await restoreDockerChains().catch(() => undefined);
+      if (/No chain\/target\/match/.test(messageOf(error))) await restoreDockerChains().catch(() => undefined);
       const failure = engineError(error, `create network ${name}`);
       throw ipv6 && failure.code === 'engine_failed' ? withoutIpv6(failure) : failure;
     }

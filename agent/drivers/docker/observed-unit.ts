@@ -19,7 +19,7 @@ export function fixedAddressOf(found: Docker.ContainerInspectInfo): string | und
 }
 
 /** Returns the id of the container whose namespaces it joins. */
-export function joinedOf({ HostConfig: host }: Docker.ContainerInspectInfo): string | undefined {
+export function joinedId({ HostConfig: host }: Docker.ContainerInspectInfo): string | undefined {
   return [host.NetworkMode, host.PidMode].find((mode) => mode?.startsWith('container:'))?.split(':')[1];
 }
 
@@ -53,7 +53,7 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
   const address = fixedAddressOf(found) ?? reachableAddress(Object.values(found.NetworkSettings.Networks ?? {}), host);
   const resolvConf = found.HostConfig.Mounts?.find(({ Target }) => Target === resolvConfTarget)?.Source;
   const dns = (found.HostConfig.Dns ?? []) as string[];
-  const joined = joinedOf(found);
+  const joined = joinedId(found);
   const startedAt = Date.parse(found.State.StartedAt);
   const endedAt = Date.parse(found.State.FinishedAt);
   const health = state === 'running' ? healthOf(found) : undefined;

@@ -217,7 +217,7 @@ export function isPlain({ Driver: driver, Options: options }: Docker.VolumeInspe
 }
 
 /** Returns the path of a volume's "unwritten" mark, beside its directory: no container sees it, and Docker deletes it with the volume. */
-function markOf(path: string): string {
+function unwrittenMark(path: string): string {
   return join(path, '../photoncloud-unwritten');
 }
 
@@ -232,15 +232,15 @@ async function fingerprintOf(path: string): Promise<string | undefined> {
 
 async function mark(path: string): Promise<void> {
   const fingerprint = await fingerprintOf(path);
-  if (fingerprint !== undefined) await writeFile(markOf(path), fingerprint);
+  if (fingerprint !== undefined) await writeFile(unwrittenMark(path), fingerprint);
 }
 
 async function isUnwritten(path: string): Promise<boolean> {
-  const marked = await readFile(markOf(path), 'utf8').catch(() => undefined);
+  const marked = await readFile(unwrittenMark(path), 'utf8').catch(() => undefined);
   if (marked === undefined) return false;
   if (marked === (await fingerprintOf(path))) return true;
   // Each later check would read the same directories again.
-  await rm(markOf(path), { force: true });
+  await rm(unwrittenMark(path), { force: true });
   return false;
 }
 

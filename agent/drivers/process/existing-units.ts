@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type JournalSource, outputOfJournal } from '#agent/processes/journal.ts';
-import { textOf } from '#agent/processes/cgroups.ts';
+import { readOrEmpty } from '#agent/processes/cgroups.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { Clock, Engine, Timer, Unit, UnitSpec } from '#platform/ports.ts';
@@ -225,6 +225,6 @@ function unitOf(labels: Unit['labels'], lastStartMs: number, properties: Propert
     return { id, labels, state: 'exited', startedAt, ...(code !== '0' && { exitCode }), ...(result === 'oom-kill' && { oomKills: 1 }) };
   }
   const pid = Number(main);
-  const uid = hasSocket(properties) ? undefined : /^Uid:\s+\d+\s+(\d+)/m.exec(textOf(`/proc/${pid}/status`))?.[1];
+  const uid = hasSocket(properties) ? undefined : /^Uid:\s+\d+\s+(\d+)/m.exec(readOrEmpty(`/proc/${pid}/status`))?.[1];
   return { id, labels, state: 'running', startedAt, ...(pid > 0 && { pid }), ...(uid !== undefined && { uid: Number(uid) }) };
 }

@@ -43,7 +43,7 @@ async function verify(context: Context): Promise<number> {
     if (chains === 0) return terminal.out('there are no audit records: none was written yet, or all were removed\n');
     if (intact) return terminal.out(`${summary}: complete and unchanged\n`);
     const rows = findings.map((one) => [
-      { text: placeOf(one) },
+      { text: faultName(one) },
       { text: one.name },
       { text: one.fault, tone: 'bad' as const },
       { text: one.message },
@@ -55,7 +55,7 @@ async function verify(context: Context): Promise<number> {
 }
 
 /** Returns the name of a record as `audit list -o wide` prints it. */
-function placeOf({ writer, first, last = 0 }: AuditFault): string {
+function faultName({ writer, first, last = 0 }: AuditFault): string {
   if (first === undefined) return writer;
   const spelled = (number: number): string => String(number).padStart(10, '0');
   return `${writer}/${spelled(first)}${last > first ? `…${spelled(last)}` : ''}`;

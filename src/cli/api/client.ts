@@ -14,7 +14,7 @@ import type { Context } from '#cli/core/context.ts';
 import type { Operations, Ports } from '#cli/core/operations.ts';
 import { follow } from '#cli/output/result.ts';
 import { Answers } from './answers.ts';
-import { type Connection, errorOf, NoAnswer, type Server } from './connection.ts';
+import { type Connection, fromApiError, NoAnswer, type Server } from './connection.ts';
 import { once, type Resumption, resumptions } from './resume.ts';
 
 type ClientOptions = Pick<Context, 'clock' | 'random' | 'signal' | 'terminal'>;
@@ -143,7 +143,7 @@ export class ApiClient {
       await answers.close();
     }
     if (last && 'result' in last) return last.result ?? undefined;
-    throw last && 'error' in last ? errorOf(last.error) : new NoAnswer(server.url, new Error('the response has ended early'));
+    throw last && 'error' in last ? fromApiError(last.error) : new NoAnswer(server.url, new Error('the response has ended early'));
   }
 }
 

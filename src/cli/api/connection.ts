@@ -150,7 +150,7 @@ export class Connection {
     } catch (thrown) {
       throw new NoAnswer(server.url, thrown);
     }
-    throw errorOf(refusal);
+    throw fromApiError(refusal);
   }
 }
 
@@ -163,7 +163,7 @@ export function readText(file: string): string {
 }
 
 /** Rebuilds the error that the operation has thrown. An internal one of the controller is none of this program. */
-export function errorOf({ advice: next, code, detail, expected, grant_needed: grant, path: where }: ApiError): PhotonError {
+export function fromApiError({ advice: next, code, detail, expected, grant_needed: grant, path: where }: ApiError): PhotonError {
   if (grant) return Object.assign(new GrantNeeded(grant.requests as AccessRequest[], grant.may_grant), { message: detail, next });
   return new PhotonError(errorCodes.find((one) => one === code && one !== 'internal') ?? 'process_failed', detail, {
     ...(where !== undefined && { where }),

@@ -58,14 +58,14 @@ export function continuationOf(program: Command, line: readonly string[]): Conti
   const word = (line.at(-1) ?? '').replace(/^["']/, '');
   const last = before.at(-1) ?? '';
   const option = last.startsWith('-') ? optionOf(parse(program, before.slice(0, -1)).command, last) : undefined;
-  if (option && takesValue(option)) return valueOf(nameOf(option), option.argChoices, word);
+  if (option && takesValue(option)) return valueOf(valueName(option), option.argChoices, word);
 
   const { command, operands } = parse(program, before);
   if (word.startsWith('-')) {
     const [start = '', name = ''] = /^(--[^=]+)=/.exec(word) ?? [];
     const assigned = optionOf(command, name);
     if (!assigned) return { start: '', words: optionsOf(command) };
-    const value = valueOf(nameOf(assigned), assigned.argChoices, word.slice(start.length));
+    const value = valueOf(valueName(assigned), assigned.argChoices, word.slice(start.length));
     return { ...value, start: start + value.start };
   }
   if (command.commands.length > 0) return { start: '', words: operands.length === 0 ? commandsOf(command) : [] };
@@ -107,7 +107,7 @@ function optionOf(command: Command, name: string): Option | undefined {
 const takesValue = (option: Option): boolean => option.required || option.optional;
 
 /** Returns the name of an option's value: `file` for `-f, --file <file>`. */
-const nameOf = ({ flags }: Option): string => /[<[](\w+)/.exec(flags)?.[1] ?? '';
+const valueName = ({ flags }: Option): string => /[<[](\w+)/.exec(flags)?.[1] ?? '';
 
 function optionsOf(command: Command): Word[] {
   const visible = withParents(command).flatMap((one) => one.createHelp().visibleOptions(one));

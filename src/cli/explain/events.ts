@@ -4,7 +4,7 @@ import { exitCodes } from '#model/core/errors.ts';
 import type { EventDocument } from '#ops/explain/events.ts';
 import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { type TableRecord, tableOf } from '#cli/output/columns.ts';
+import { type TableRecord, recordTable } from '#cli/output/columns.ts';
 import { follow, printEvent, printResult } from '#cli/output/result.ts';
 import { growingTable, printRecords, viewOf } from '#cli/output/view.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
@@ -43,7 +43,7 @@ async function printNew(context: Context, subject: string | undefined): Promise<
     const shown: EventDocument[] = [];
     for (const event of batch.events) printEvent(context, event, (one) => shown.push(one));
     if (shown.length === 0) return;
-    const { header, rows } = tableOf('event', shown.map(tableRecord), viewOf(clock.now()), output === 'wide');
+    const { header, rows } = recordTable('event', shown.map(tableRecord), viewOf(clock.now()), output === 'wide');
     // An age would be outdated at once: prints the time instead.
     const times = shown.map(({ last_at: at }) => `${at.slice(0, 10)} ${at.slice(11, 19)}`);
     printRows(

@@ -20,7 +20,7 @@ import { writeFirstCa } from '#ops/certificates/ca.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { type CaOptions, type Generation, nextGeneration, recordFirstKeys } from '#cli/certificates/ca-generation.ts';
 import { printResult, progressContext } from '#cli/output/result.ts';
-import { lacksOf } from '#install/store/members.ts';
+import { tlsProblems } from '#install/store/members.ts';
 import { storeFlags, withNewStore } from '#install/store/new-store.ts';
 import { generationFields, printGeneration } from '#cli/certificates/ca.ts';
 import { defaultServiceRange } from '#model/network/service-range.ts';
@@ -151,7 +151,7 @@ async function initSecured(context: DirectContext, options: InitOptions, record:
   const create = (): Promise<number> =>
     asAdministrator(own, source, async (administrator) => {
       const { admin, access, storeCa, members } = administrator;
-      if (!admin || !access || members.some((member) => lacksOf(member, storeCa).length > 0)) {
+      if (!admin || !access || members.some((member) => tlsProblems(member, storeCa).length > 0)) {
         printGeneration(progressContext(context), generation);
         await prepareMembers(own, administrator, { out, memberDir: undefined, dryRun: false });
         return exitCodes.failed;

@@ -527,7 +527,7 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
 export type TableRecord = Pick<ListedRecord, 'id' | 'valid' | 'lease'> & { record: object };
 
 /** Returns the header and rows of a table. The row of an invalid record has its ids and its first problem. */
-export function tableOf(kind: Kind, records: readonly TableRecord[], view: View, wide: boolean): { header: string[]; rows: Cell[][] } {
+export function recordTable(kind: Kind, records: readonly TableRecord[], view: View, wide: boolean): { header: string[]; rows: Cell[][] } {
   const shown = (columns[kind] as Column<AnyRecord>[]).filter((column) => wide || !column.wide);
   return { header: shown.map(({ name }) => name), rows: records.map((one) => rowOf(kind, one, shown, view)) };
 }

@@ -7,7 +7,7 @@ import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Terminal } from '#platform/terminal.ts';
-import { type TableRecord, tableOf, type View } from './columns.ts';
+import { type TableRecord, recordTable, type View } from './columns.ts';
 import { type Cell, renderTable } from './table.ts';
 
 /** The other kinds that the table of a kind shows. */
@@ -35,7 +35,7 @@ export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): Vi
 /** Renders records as a table; lists the other kinds that it shows. */
 export async function renderRecords(context: Context, kind: Kind, records: readonly TableRecord[], wide: boolean): Promise<string> {
   const others = await Promise.all((shownKinds[kind] ?? []).map((other) => context.ops.listRecords({ kind: other })));
-  const { header, rows } = tableOf(kind, records, viewOf(context.clock.now(), others.flat()), wide);
+  const { header, rows } = recordTable(kind, records, viewOf(context.clock.now(), others.flat()), wide);
   return renderTable(header, rows, context.terminal.colour);
 }
 

@@ -7,7 +7,7 @@ import { kindOf } from '#ops/store/kinds.ts';
 import type { RecordChange } from '#ops/records/watch.ts';
 import { type Action, splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { tableOf } from '#cli/output/columns.ts';
+import { recordTable } from '#cli/output/columns.ts';
 import { follow, printEvent, printsData } from '#cli/output/result.ts';
 import { growingTable, viewOf } from '#cli/output/view.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
@@ -27,7 +27,7 @@ async function watch(context: Context, selection: Selection): Promise<number> {
     const at = timestamp(clock.now()).slice(11, 19);
     if (!record) return terminal.out(`${at}   deleted   ${id}\n`);
     const view = viewOf(clock.now(), status && [status]);
-    const { header, rows } = tableOf(kindOf(selection.kind), [{ id, valid, lease, record }], view, output === 'wide');
+    const { header, rows } = recordTable(kindOf(selection.kind), [{ id, valid, lease, record }], view, output === 'wide');
     printRows(
       ['TIME', 'CHANGE', ...header],
       rows.map((row) => [{ text: at }, { text: type }, ...row]),

@@ -16,7 +16,7 @@ import { printResult } from '#cli/output/result.ts';
 import { type Administrator, asAdministrator, renewOperatorCredentials } from '#install/store/admin.ts';
 import type { CaSource } from '#install/store/certificates.ts';
 import { type Checked, checkRights } from './verify-access.ts';
-import { flagsFor, lacksOf, writeMemberFiles } from '#install/store/members.ts';
+import { flagsFor, tlsProblems, writeMemberFiles } from '#install/store/members.ts';
 import { count } from '#model/core/count.ts';
 import type { InstallContext } from '#install/context.ts';
 
@@ -38,7 +38,7 @@ export function secureStore(context: DirectContext, options: SecureOptions): Pro
     if (!admin || !access) return prepareMembers(context, { storeCa, members }, options);
     const isOn = await access.isOn();
     // With authentication on, an unreachable member does not prevent a repair of permissions.
-    const lacking = members.filter((member) => !(isOn && member.anonymous.answer === 'none') && lacksOf(member, storeCa).length > 0);
+    const lacking = members.filter((member) => !(isOn && member.anonymous.answer === 'none') && tlsProblems(member, storeCa).length > 0);
     if (lacking.length === 0) return setRights(context, { ...administrator, admin, access }, { isOn, dryRun: options.dryRun });
     if (isOn && !options.dryRun) {
       await access.apply(await access.plan(clientsOf(await nodesOf(admin))));
@@ -63,7 +63,7 @@ export async function prepareMembers(
   // The embedded store finds its files itself.
   const memberDir = named ?? ((name ?? 'etcd') === 'etcd' ? '/etc/etcd/tls' : undefined);
   const place = memberDir ?? `${storeFilesDir} in its --data-dir`;
-  const lacking = members.map((member) => ({ member, lacks: lacksOf(member, storeCa) })).filter(({ lacks }) => lacks.length > 0);
+  const lacking = members.map((member) => ({ member, lacks: tlsProblems(member, storeCa) })).filter(({ lacks }) => lacks.length > 0);
   const instructions = lacking.map(({ member, lacks }) => ({
     endpoint: member.endpoint,
     lacks,

@@ -21,7 +21,7 @@ import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { addLearner, listMembers, promoteLearner, removeMember } from '#store/etcd/members.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { InstallHost, InstallContext } from '#install/context.ts';
-import { outputOf } from '#install/machine/facts.ts';
+import { tryTool } from '#install/machine/facts.ts';
 import { requireRoot } from '#install/machine/machine.ts';
 import type { StoreCa } from '#install/store/certificates.ts';
 import { changeSettings } from '#install/machine/settings.ts';
@@ -67,7 +67,7 @@ async function retry(signal: AbortSignal, change: () => Promise<void>): Promise<
 async function check(_: Here, { isGiven }: WithEtcd): Promise<{ troubles: Trouble[]; version?: string }> {
   const troubles = [...(await files.planOwnMember()).troubles, ...memberTroubles(await readOwnMesh())];
   const program = await files.findEtcd(isGiven);
-  const version = /^etcd Version: (\d+\.\d+\.\d+)/.exec((program && (await outputOf(program, '--version'))) ?? '')?.[1];
+  const version = /^etcd Version: (\d+\.\d+\.\d+)/.exec((program && (await tryTool(program, '--version'))) ?? '')?.[1];
   if (version !== undefined) return { troubles, version };
   const why = program === undefined ? 'etcd is not installed' : `${isGiven ? 'the given file' : program} does not run here as etcd`;
   return {
@@ -132,13 +132,13 @@ async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: fi
 
 async function untilPromoted({ connection, signal }: InstallContext, ip: string): Promise<void> {
   const failed = async (why: string): Promise<PhotonError> => {
-    const journal = await outputOf('journalctl', '--output=cat', '--lines=2', '--identifier=photoncloud-etcd');
+    const journal = await tryTool('journalctl', '--output=cat', '--lines=2', '--identifier=photoncloud-etcd');
     return new PhotonError('unsupported', `etcd could not join: ${why}; ${journal?.trim().slice(-600)}`, {
       next: `Check that the members reach each other at port ${installPorts.storePeers}`,
     });
   };
   const restarts = async (): Promise<number> =>
-    Number(await outputOf('systemctl', 'show', '--value', '--property=NRestarts', 'photoncloud-etcd'));
+    Number(await tryTool('systemctl', 'show', '--value', '--property=NRestarts', 'photoncloud-etcd'));
   // systemd may still count those of an earlier attempt.
   const limit = (await restarts()) + 5;
   const promote = async (): Promise<boolean> => !((await restarts()) >= limit) && promoteLearner(connection, ip).then(() => true);

@@ -34,7 +34,7 @@ import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } f
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from '#install/machine/access.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { InstallHost } from '#install/context.ts';
-import { outputOf, readMachine } from '#install/machine/facts.ts';
+import { tryTool, readMachine } from '#install/machine/facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd, createUsers } from '#install/machine/machine.ts';
 import { type KnownSettings, knownSettings } from '#install/machine/readiness.ts';
 import {
@@ -274,7 +274,7 @@ const controllerUser = unitPrograms['photoncloud-controller'].user;
 async function readClusterFiles({ clusterId, user }: Installation): Promise<ClusterFiles> {
   const ca = await stat(installPaths.ca).catch(() => undefined);
   const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
-  const ownsCa = String(ca?.uid) === (await outputOf('id', '-u', controllerUser))?.trim();
+  const ownsCa = String(ca?.uid) === (await tryTool('id', '-u', controllerUser))?.trim();
   const mayEnter = ((await stat(installPaths.settings).catch(() => undefined))?.mode ?? 0) & 0o001;
   return {
     hasKeys: ca !== undefined || existsSync(installPaths.config),
@@ -284,7 +284,7 @@ async function readClusterFiles({ clusterId, user }: Installation): Promise<Clus
     hasRecoveryKey: existsSync(recoveryFileIn(installPaths.ca)),
     hasUnfinishedStore: existsSync(unfinishedStore),
     hasJoined: typeof dataDir === 'string' && (await isIdentity(pathsOf(dataDir).identity)),
-    hasUsers: ownsCa && mayEnter !== 0 && (await outputOf('getent', 'passwd', ...unitUsers)) !== undefined,
+    hasUsers: ownsCa && mayEnter !== 0 && (await tryTool('getent', 'passwd', ...unitUsers)) !== undefined,
     ...(user && !(await hasAccess(user, clusterId)) && { userWithoutAccess: user.name }),
   };
 }

@@ -24,7 +24,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
 import { endTrial } from '#install/upgrade/activate.ts';
 import type { InstallHost } from '#install/context.ts';
-import { outputOf } from '#install/machine/facts.ts';
+import { tryTool } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 
 export async function uninstall({ terminal }: InstallHost, { purge, yes }: { purge: boolean; yes: boolean }): Promise<number> {
@@ -52,7 +52,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   // Also after an installation that failed before the machine joined.
   if (existsSync(unitFileOf(wireguardUnit))) await removeWireguard();
   await removeUnit(wireguardUnit);
-  for (const rule of ownUfwRules((await outputOf('ufw', 'show', 'added')) ?? '')) await runProgram('ufw', ['delete', ...rule.split(' ')]);
+  for (const rule of ownUfwRules((await tryTool('ufw', 'show', 'added')) ?? '')) await runProgram('ufw', ['delete', ...rule.split(' ')]);
   if (purge) await deleteData(data);
   terminal.out(`PhotonCloud no longer runs on this machine.\n`);
   if (purge && typeof dataDir === 'string' && existsSync(dataDir))
@@ -84,10 +84,10 @@ async function confirm({ ask }: InstallHost['terminal'], deleted: readonly strin
 
 async function deleteData(paths: readonly string[]): Promise<void> {
   // It would keep its files open.
-  await outputOf('systemctl', 'stop', `systemd-journald@${appJournal}.service`);
+  await tryTool('systemctl', 'stop', `systemd-journald@${appJournal}.service`);
   // A mount below them is not ours.
   await runProgram('rm', ['-rf', '--one-file-system', '--', ...paths]);
-  for (const user of unitUsers) await outputOf('userdel', user);
+  for (const user of unitUsers) await tryTool('userdel', user);
   // A package removes its own programs.
   if (existsSync('/usr/lib/photoncloud')) return;
   await runProgram('rm', ['-rf', installPaths.root, ...linkedPrograms.map((name) => `/usr/bin/${name}`)]);

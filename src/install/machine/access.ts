@@ -7,7 +7,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
 import { runAsAdmin } from './admin.ts';
 import type { InstallHost } from '#install/context.ts';
-import { outputOf } from './facts.ts';
+import { tryTool } from './facts.ts';
 
 export interface SudoUser {
   name: string;
@@ -20,7 +20,7 @@ export interface SudoUser {
 /** Returns the user behind `sudo`; undefined if root itself runs the command. */
 export async function findSudoUser({ SUDO_USER: name }: NodeJS.ProcessEnv): Promise<SudoUser | undefined> {
   if (name === undefined) return undefined;
-  const [, , uid = '0', gid, , home = ''] = ((await outputOf('getent', 'passwd', '--', name)) ?? '').split(':');
+  const [, , uid = '0', gid, , home = ''] = ((await tryTool('getent', 'passwd', '--', name)) ?? '').split(':');
   return uid === '0' ? undefined : { name, uid: Number(uid), gid: Number(gid), dir: join(home, '.config/photoncloud') };
 }
 

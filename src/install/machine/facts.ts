@@ -23,7 +23,7 @@ import { currentRelease, unitFileOf, unitIn } from '#platform/system/release.ts'
 import { hasSystemd, readUnitState } from '#platform/system/systemd.ts';
 
 /** Returns the output of a tool; undefined if it is missing or fails. */
-export const outputOf = (name: string, ...args: string[]): Promise<string | undefined> =>
+export const tryTool = (name: string, ...args: string[]): Promise<string | undefined> =>
   runProgram(name, args, { signal: AbortSignal.timeout(30_000) }).catch(() => undefined);
 
 async function select<T>(items: readonly T[], isSelected: (item: T) => Promise<boolean>): Promise<T[]> {
@@ -45,7 +45,7 @@ export async function readMachine(): Promise<MachineFacts> {
     readDocker(),
     readCaddyUnit(),
     readFirewall(),
-    outputOf('timedatectl', 'show', '--property=NTPSynchronized', '--value'),
+    tryTool('timedatectl', 'show', '--property=NTPSynchronized', '--value'),
   ]);
   const podman = docker || (await hasDocker()) ? undefined : await readPodman();
   const node = await readNode();
@@ -54,7 +54,7 @@ export async function readMachine(): Promise<MachineFacts> {
     missingTools: await select(['nft', 'ip', 'caddy'], async (tool) => !(await hasTool(tool))),
     ...(docker && { docker }),
     ...(podman && { podman }),
-    ...((await hasTool('caddy')) && { caddyVersion: versionIn(await outputOf('caddy', 'version')) }),
+    ...((await hasTool('caddy')) && { caddyVersion: versionIn(await tryTool('caddy', 'version')) }),
     ...(caddyUnit && { caddyUnit }),
     ...(firewall && { firewall }),
     ...(node && { node }),
@@ -111,14 +111,14 @@ async function readDocker(): Promise<DockerFacts | undefined> {
   // A question to the socket would start dockerd.
   const api = isActive ? await readEngineVersion(containerEngines.docker.socket).catch(() => undefined) : undefined;
   const info = api && (await askDocker());
-  const version = api?.Version ?? versionIn(await outputOf('dockerd', '--version'));
+  const version = api?.Version ?? versionIn(await tryTool('dockerd', '--version'));
   return { version, ...(settings !== undefined && { settings }), ...(api && { api }), ...(info && { info }) };
 }
 
 const versionIn = (output = ''): string => /\d+\.\d+[^\s,]*/.exec(output)?.[0] ?? 'unknown';
 
 async function readPodman(): Promise<MachineFacts['podman']> {
-  const answer = await outputOf('podman', 'info', '--format={{.Version.Version}} {{.Host.NetworkBackend}}');
+  const answer = await tryTool('podman', 'info', '--format={{.Version.Version}} {{.Host.NetworkBackend}}');
   if (answer === undefined) return undefined;
   const [version = '', backend] = answer.trim().split(' ');
   const { isActive, isEnabled } = await readUnitState('podman.socket');
@@ -137,14 +137,14 @@ async function readCaddyUnit(): Promise<MachineFacts['caddyUnit']> {
   if (!isActive && !isEnabled) return undefined;
   const file = '/etc/caddy/Caddyfile';
   const digest = createHash('md5').update((await diskFiles.read(file)) ?? '');
-  const packaged = await outputOf('dpkg-query', '--show', '--showformat=${Conffiles}', 'caddy');
+  const packaged = await tryTool('dpkg-query', '--show', '--showformat=${Conffiles}', 'caddy');
   return { isUnused: packaged?.includes(`${file} ${digest.digest('hex')}`) === true };
 }
 
 export async function readFirewall(): Promise<MachineFacts['firewall']> {
-  if ((await outputOf('ufw', 'status'))?.includes('Status: active'))
-    return { name: 'ufw', rules: (await outputOf('ufw', 'show', 'added')) ?? '' };
-  if ((await outputOf('pve-firewall', 'status'))?.includes('enabled/running')) return { name: 'pve-firewall' };
+  if ((await tryTool('ufw', 'status'))?.includes('Status: active'))
+    return { name: 'ufw', rules: (await tryTool('ufw', 'show', 'added')) ?? '' };
+  if ((await tryTool('pve-firewall', 'status'))?.includes('enabled/running')) return { name: 'pve-firewall' };
   if ((await readUnitState('firewalld')).isActive) return { name: 'firewalld' };
-  return /hook input [^\n]*policy drop/.test((await outputOf('nft', 'list', 'chains')) ?? '') ? { name: 'nftables' } : undefined;
+  return /hook input [^\n]*policy drop/.test((await tryTool('nft', 'list', 'chains')) ?? '') ? { name: 'nftables' } : undefined;
 }

@@ -192,7 +192,7 @@ interface Summary extends Head {
 }
 
 /** Returns the file name for a part of a key, with invalid or special characters percent-encoded; `%` alone is an empty part. */
-function nameOf(part: string): string {
+function encodePart(part: string): string {
   if (part === '') return '%';
   const safe = encodeURIComponent(part).replace(/\*/g, '%2A');
   return /^\.*$|\.(json|raw)$/.test(safe) ? safe.replace(/\./g, '%2E') : safe;
@@ -200,7 +200,7 @@ function nameOf(part: string): string {
 
 /** Returns the path of a key below the directory, without the suffix. */
 function pathOf(key: Buffer): string {
-  const names = key.toString('latin1').split('/').map(nameOf);
+  const names = key.toString('latin1').split('/').map(encodePart);
   const path = names.join('/');
   const fits = path.length <= longest.path && names.every((name) => name.length <= longest.name);
   return fits ? path : join(longDir, sha256Hex(key));

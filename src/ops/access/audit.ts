@@ -30,7 +30,7 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
   const { since, actor, subject, action, limit } = filter;
   if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0))
     throw new PhotonError('invalid_argument', `${limit} is not a valid limit`, { expected: 'a whole number from 1' });
-  const sinceMs = since === undefined ? undefined : timeOf(since, context.clock.now());
+  const sinceMs = since === undefined ? undefined : parseTime(since, context.clock.now());
   const any = [since, actor, subject, action].every((requested) => requested === undefined);
   const atMs = (found: Found): number => parseTimestamp(recordOf(found)?.at ?? '') ?? Number.NEGATIVE_INFINITY;
   const matches = (found: Found): boolean => {
@@ -48,7 +48,7 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
 }
 
 /** Parses a day, a time, or a duration before now. */
-export function timeOf(text: string, nowMs: number, where = '--since'): number {
+export function parseTime(text: string, nowMs: number, where = '--since'): number {
   const time = parseTimestamp(text) ?? parseTimestamp(`${text}T00:00:00Z`);
   if (time !== undefined) return time;
   try {

@@ -69,7 +69,7 @@ export function revokeCertificates(
         context,
         found.map((one) => validated('revoked-certificate', one)),
       );
-      await write(context, nameOf(whose), reason, writes);
+      await write(context, selectorName(whose), reason, writes);
       return changedOf(found, writes);
     };
     const first = await retryOnConflict(revoke);
@@ -79,7 +79,7 @@ export function revokeCertificates(
       const message = 'if the key of the node was stolen, use --no-reissue: otherwise the thief can request the next certificate';
       emit({ type: 'warning', message });
     }
-    return { holder: nameOf(whose), action: 'revoked', certificates };
+    return { holder: selectorName(whose), action: 'revoked', certificates };
   });
 }
 
@@ -122,11 +122,11 @@ export function renewCertificates(
       const found = ofHolder(context, records, whose, how, barred.length > 0);
       const freed = await Promise.all(barred.map((record) => freedWrite(context, record)));
       const writes = [...freed, ...(await revocationWrites(context, found))];
-      await write(context, nameOf(whose), how.reason, [...new Map(writes.map((one) => [one.key, one])).values()]);
+      await write(context, selectorName(whose), how.reason, [...new Map(writes.map((one) => [one.key, one])).values()]);
       const freedOnes = new Set(barred.map(({ fingerprint_sha256 }) => fingerprint_sha256));
       const isFreed = found.every(({ fingerprint_sha256 }) => freedOnes.has(fingerprint_sha256));
       return {
-        holder: nameOf(whose),
+        holder: selectorName(whose),
         action: 'renewed',
         certificates: changedOf(found, writes),
         ...(!isFreed && { revoked_from: timestamp(atMs) }),
@@ -135,7 +135,7 @@ export function renewCertificates(
   });
 }
 
-function nameOf({ holder, node, fingerprint }: CertificateSelector): string {
+function selectorName({ holder, node, fingerprint }: CertificateSelector): string {
   if (fingerprint !== undefined) return `certificate/${fingerprint}`;
   return [holder, holder?.startsWith('node/') ? undefined : node && `node/${node}`].filter((part) => part !== undefined).join('/');
 }
@@ -157,7 +157,7 @@ function ofHolder(
 ): RevokedCertificate[] {
   const found = revocationsOf(heldBy(records, whose), how);
   if (found.length > 0 || mayBeNone) return found;
-  throw new PhotonError('not_found', `${nameOf(whose)} has no valid certificate in cluster ${clusterId}`, {
+  throw new PhotonError('not_found', `${selectorName(whose)} has no valid certificate in cluster ${clusterId}`, {
     next: 'List the holders: photoncloud-ctl cert list',
   });
 }

@@ -8,7 +8,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Agents, AgentsContext, PlacedInstance } from '#ops/core/agents.ts';
 import type { LogEvent } from '#ops/logs/merger.ts';
 import { readLogs } from '#ops/logs/read.ts';
-import { type Change, subjectOf } from '#ops/write/change.ts';
+import { type Change, grantSubject } from '#ops/write/change.ts';
 import { planChanges, writeChanges } from '#ops/write/write.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { confirmedGrants, type GrantChange } from '#ops/write/grants.ts';
@@ -96,7 +96,7 @@ async function openAsOperator<Channel>(context: AgentsContext<Channel>, run: Run
 
 async function confirmRecords(context: OpContext, service: Service, changes: Change[], consent: Consent): Promise<GrantChange[]> {
   try {
-    return await confirmedGrants(context, changes.map(subjectOf), consent);
+    return await confirmedGrants(context, changes.map(grantSubject), consent);
   } catch (thrown) {
     if (!(thrown instanceof GrantNeeded)) throw thrown;
     if (!isGrantedAsItIs(service, await readRecord(context, 'grant', [service.name]))) throw thrown;

@@ -254,7 +254,7 @@ export function moveRows(context: OpContext, moves: readonly string[], until: 'e
       if (!record) return { state: 'failed', text: 'the record of its move is deleted or invalid' };
       const { details, message: text, reason } = explainMove(tables, record);
       if (until === 'switched' && record.phase === 'starting') return { state: 'done', text };
-      if (!hasEnded(record)) return { state: 'waiting', text, share: shareOf([viewMove(tables, record)]) };
+      if (!hasEnded(record)) return { state: 'waiting', text, share: copiedShare([viewMove(tables, record)]) };
       // The problem of a completed restore says which data it lacks.
       const isWhole = until === 'switched' || record.restore === undefined || record.problem === undefined;
       return record.phase === 'done' && isWhole
@@ -267,7 +267,7 @@ export function moveRows(context: OpContext, moves: readonly string[], until: 'e
 }
 
 /** Returns how much of the data of these moves is copied, from 0 to 1. */
-export function shareOf(moves: readonly MoveView[]): number {
+export function copiedShare(moves: readonly MoveView[]): number {
   const copied = ({ bytes = 0, copied_bytes: part = 0, pass = 1, stopped_at: stoppedAt }: MoveView): number =>
     stoppedAt || pass > 1 ? bytes : Math.min(part, bytes);
   const total = moves.reduce((sum, { bytes = 0 }) => sum + bytes, 0);

@@ -5,7 +5,7 @@ import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { emptyText, whyStillOnNode, type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded, movesOf, viewMove } from '#plan/volumes/move-record.ts';
-import { shareOf } from '#ops/moves/moves.ts';
+import { copiedShare } from '#ops/moves/moves.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { count } from '#model/core/count.ts';
 
@@ -24,7 +24,7 @@ export function drainProgress(tables: ClusterTables, nodeId: string, nodeKey: st
   // Without an agent, instances can't drain: the controller replaces them when the node counts as failed.
   const lost = (node.conditions ?? []).some(({ type }) => type === 'node_lost') ? '; the node is lost' : '';
   const moves = movesOf(tables).flatMap(({ record }) => (record.from === nodeId && !hasEnded(record) ? viewMove(tables, record) : []));
-  const share = moves.length > 0 && { share: shareOf(moves) };
+  const share = moves.length > 0 && { share: copiedShare(moves) };
   if (left.length > 0) return { state: 'waiting', text: `${leftText(tables, left)}${lost}`, ...share };
   if (moves[0]) return { state: 'waiting', text: `no instance left; ${moves[0].message}`, ...share };
   if (condition.reason !== 'done') return { state: 'waiting', text: 'no instance left; waiting for the controller to confirm' };

@@ -12,7 +12,7 @@ import {
   secretTitle,
   type SecretVersionId,
 } from '#model/secrets/secrets.ts';
-import { type Change, type PlannedChange, subjectOf } from '#ops/write/change.ts';
+import { type Change, type PlannedChange, grantSubject } from '#ops/write/change.ts';
 import type { Manifest } from '#ops/write/manifest.ts';
 import { type Preview, previewChanges } from '#ops/write/preview.ts';
 import { planChanges, writeChanges } from '#ops/write/write.ts';
@@ -97,7 +97,7 @@ export async function writeSecrets(
   { changes, values }: SecretsPlan,
   { isNew, ...consent }: Consent & { isNew?: boolean },
 ): Promise<Written[]> {
-  const grants = await confirmedGrants(context, changes.filter(isDue).map(subjectOf), consent);
+  const grants = await confirmedGrants(context, changes.filter(isDue).map(grantSubject), consent);
   const stored: Written[] = [];
   for (const value of values) {
     const { changed } = await secrets.put(value, isNew);

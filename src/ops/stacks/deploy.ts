@@ -9,7 +9,7 @@ import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type ImagesContext, sendBuiltImages } from '#ops/images/push.ts';
-import { type Change, plannedOf, subjectOf } from '#ops/write/change.ts';
+import { type Change, plannedOf, grantSubject } from '#ops/write/change.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import { type Preview, previewChanges } from '#ops/write/preview.ts';
 import { planChanges, writeChanges } from '#ops/write/write.ts';
@@ -160,7 +160,7 @@ export async function* deployStack(
 ): AsyncGenerator<StackEvent, Written[]> {
   const { changes, left, placed, present, secrets, writeShared } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
-  const grants = await confirmedGrants(context, changes.map(subjectOf), options);
+  const grants = await confirmedGrants(context, changes.map(grantSubject), options);
   const { built = {} } = input.bundle;
   refuseUnseenImages(changes, grants, Object.values(built));
   refuseUnsent(input.stack, grants, placed);
@@ -225,7 +225,7 @@ export async function* pullStack(
     policyOf: () => 'always',
     otherwise: `To update only other services, name them: photoncloud-ctl stack pull ${stack} SERVICE`,
   });
-  const grants = await confirmedGrants(context, changes.map(subjectOf), consent);
+  const grants = await confirmedGrants(context, changes.map(grantSubject), consent);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const awaited = new Set(present.flatMap(({ after = [] }) => after));
   const isRun = ({ record, verdict }: Change): boolean => verdict !== 'unchanged' && awaited.has((record as Service).name);

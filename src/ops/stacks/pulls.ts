@@ -2,7 +2,7 @@
 // Guarantees: a service that is to be updated never stays as it is because its registry did not answer.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
-import { type Change, subjectOf } from '#ops/write/change.ts';
+import { type Change, grantSubject } from '#ops/write/change.ts';
 import type { Manifest } from '#ops/write/manifest.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -61,7 +61,7 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
 }
 
 async function readFacts(context: SecretsContext, changes: readonly Change[], { policyOf }: PullInput): Promise<PullFacts[]> {
-  const records = new GrantRecords(context, changes.map(subjectOf));
+  const records = new GrantRecords(context, changes.map(grantSubject));
   const facts: PullFacts[] = [];
   for (const { base, isValid, manifest, record } of changes) {
     const desired = record as Service;

@@ -34,7 +34,7 @@ export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'no
 }
 
 /** Returns a change as the planning of grants reads it. */
-export function subjectOf({ base, isValid, manifest: { isStored = false, key, kind, supplied = [] }, record }: Change): Subject {
+export function grantSubject({ base, isValid, manifest: { isStored = false, key, kind, supplied = [] }, record }: Change): Subject {
   return { kind, key, record, before: isValid ? base : undefined, isStored, supplied };
 }
 

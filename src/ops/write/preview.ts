@@ -1,7 +1,7 @@
 // Previews the controller's reaction to changes: runs the controller's planner on the current records plus the changes.
 // Guarantees: writes nothing. The preview ends before the first action that depends on an agent.
 import { checkClaims } from './admission.ts';
-import { type Change, type PlannedChange, plannedOf, subjectOf } from './change.ts';
+import { type Change, type PlannedChange, plannedOf, grantSubject } from './change.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -51,8 +51,8 @@ export async function previewChanges(context: OpContext, changes: readonly Chang
   const { person } = context;
   // A viewer may preview what it can't write.
   const isDeployed = ({ record }: Change): boolean => !!person && 'stack' in record && hasRole(person, 'deployer', record.stack);
-  await checkClaims(context, changes.filter(isDeployed).map(subjectOf));
-  const planned = await planGrants(context, changes.map(subjectOf), consent);
+  await checkClaims(context, changes.filter(isDeployed).map(grantSubject));
+  const planned = await planGrants(context, changes.map(grantSubject), consent);
   // A deployer can't write the grants, so the preview shows that its services would wait for them.
   const grants = planned.mayGrant ? planned : { ...planned, changes: [] };
   return holdCluster(context, () => comparePlans(context, changes, grants));

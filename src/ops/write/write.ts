@@ -26,7 +26,7 @@ import { lastReadable, previousRecord } from '#ops/store/history.ts';
 import type { Written } from '#ops/store/written.ts';
 import { outdatedVersions, pinVersions, readVersions } from './secret-versions.ts';
 import { noteStalledRollouts } from './stalled-rollouts.ts';
-import { type Change, subjectOf, type Verdict } from './change.ts';
+import { type Change, grantSubject, type Verdict } from './change.ts';
 
 /** Limit of retries for a record that other writers change at the same time. */
 const maxRounds = 20;
@@ -188,7 +188,7 @@ export async function writeChanges(
 ): Promise<Written[]> {
   const results = new Map<Manifest, Written>();
   const granted: Written[] = [];
-  let grants = planned ?? (await confirmedGrants(context, changes.map(subjectOf), consent));
+  let grants = planned ?? (await confirmedGrants(context, changes.map(grantSubject), consent));
   let open = [...changes];
   // The first record of each kind: rights depend on nothing else.
   const kinds = new Map(
@@ -215,7 +215,7 @@ export async function writeChanges(
       else results.set(manifest, next);
     }
     // Grant documents still count for their services.
-    const subjects = [...open, ...changes.filter(({ manifest }) => manifest.kind === 'grant' && results.has(manifest))].map(subjectOf);
+    const subjects = [...open, ...changes.filter(({ manifest }) => manifest.kind === 'grant' && results.has(manifest))].map(grantSubject);
     grants = await confirmedGrants(context, subjects, consent).catch((thrown: unknown) => {
       const error = thrown instanceof GrantNeeded ? new PhotonError('conflict', 'its grant was changed meanwhile') : asPhotonError(thrown);
       for (const change of open.splice(0)) results.set(change.manifest, failed(change, error));

@@ -28,7 +28,7 @@ export function statusOf(thrown: unknown): number | undefined {
 }
 
 /** Returns the engine's message, without the client's prefix. */
-export function wordsOf(thrown: unknown): string {
+export function messageOf(thrown: unknown): string {
   const failure = thrown as EngineFailure;
   const json = failure.json as { message?: unknown } | undefined;
   if (json && typeof json === 'object' && typeof json.message === 'string') return json.message.trim();
@@ -37,24 +37,24 @@ export function wordsOf(thrown: unknown): string {
 
 /** Checks whether the engine has refused the API version of a request. */
 export function isVersionRefused(thrown: unknown): boolean {
-  return statusOf(thrown) === 400 && /client version \S+ is too (old|new)/.test(wordsOf(thrown));
+  return statusOf(thrown) === 400 && /client version \S+ is too (old|new)/.test(messageOf(thrown));
 }
 
 /** Another container of the network has the fixed address. The message about a port in use begins with a lower-case letter. */
 const addressTaken = /(^|: )Address already in use$/;
 
 export function isAddressTaken(thrown: unknown): boolean {
-  return addressTaken.test(wordsOf(thrown));
+  return addressTaken.test(messageOf(thrown));
 }
 
 /** Checks whether the engine does not see a file of this machine, as when it runs in a container or a snap. */
 export function isSourceMissing(thrown: unknown, path: string): boolean {
-  return wordsOf(thrown).endsWith(`bind source path does not exist: ${path}`);
+  return messageOf(thrown).endsWith(`bind source path does not exist: ${path}`);
 }
 
 /** Returns the id of the container if Podman has failed because the files that describe its layer are empty or missing. */
 export function containerWithoutLayer(thrown: unknown): string | undefined {
-  return /getting graph driver info "([0-9a-f]{64})": .*(?:invalid argument|no such file or directory)$/.exec(wordsOf(thrown))?.[1];
+  return /getting graph driver info "([0-9a-f]{64})": .*(?:invalid argument|no such file or directory)$/.exec(messageOf(thrown))?.[1];
 }
 
 /** Pattern of the engine's message → error code; the first match counts. The third value replaces the code's default advice. */
@@ -193,7 +193,7 @@ function isOfProxy({ statusCode = 0 }: EngineFailure, words: string): boolean {
 export function socketProxyError(thrown: unknown, doing: string): PhotonError | undefined {
   const failure = thrown as EngineFailure;
   const { request, statusCode = 0 } = failure;
-  if (!request || !refusals.has(statusCode) || !isOfProxy(failure, wordsOf(thrown))) return undefined;
+  if (!request || !refusals.has(statusCode) || !isOfProxy(failure, messageOf(thrown))) return undefined;
   const { method, path } = request;
   const [place] = path.replace(/^\/v[\d.]+/, '').split('?');
   return new PhotonError('engine_unreachable', `could not ${doing}: the proxy of the Docker socket refuses ${method} ${place}`, {
@@ -205,7 +205,7 @@ export function socketProxyError(thrown: unknown, doing: string): PhotonError | 
 /** Converts an error of the Docker client to a PhotonError; `doing` completes "could not …". `known`: facts that its message lacks. */
 export function engineError(thrown: unknown, doing: string, known: ErrorFacts = {}): PhotonError {
   if (thrown instanceof PhotonError) return thrown;
-  const words = wordsOf(thrown);
+  const words = messageOf(thrown);
   const failure = thrown as EngineFailure;
   if (failure.statusCode === undefined) {
     const isUnreachable = failure.code !== undefined && unreachable.has(failure.code);

@@ -1,6 +1,6 @@
 // Requests to Podman's socket, which serves two APIs: Docker's, and its own.
 // Guarantees: an error has the status and the words that Docker has for the same problem.
-import { statusOf, wordsOf } from '#agent/drivers/docker/api/errors.ts';
+import { statusOf, messageOf } from '#agent/drivers/docker/api/errors.ts';
 
 /** A request as the client of Docker describes it. */
 export interface Request {
@@ -43,7 +43,7 @@ export function failure(statusCode: number, message: string): Error {
 }
 
 function inDockersWords(thrown: object): object {
-  const [status, words] = [statusOf(thrown), wordsOf(thrown)];
+  const [status, words] = [statusOf(thrown), messageOf(thrown)];
   const [pattern, wording = '', own] = wordings.find(([one]) => one.test(words)) ?? [];
   return pattern && status !== undefined ? failure(own ?? status, words.replace(pattern, wording)) : thrown;
 }

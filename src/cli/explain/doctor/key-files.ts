@@ -5,7 +5,7 @@ import type { FileFacts } from '#plan/explain/doctor/facts.ts';
 
 /** Lists key files and their directories by path; empty if the directory does not exist. `sidecarGid`: group of the sidecars. */
 export async function secretsBelow(directory: string, sidecarGid?: number): Promise<FileFacts[]> {
-  const own = await factsOf(directory, true, sidecarGid);
+  const own = await fileFacts(directory, true, sidecarGid);
   if (!own) return [];
   const found = [own];
   const entries = await readdir(directory, { withFileTypes: true });
@@ -13,13 +13,13 @@ export async function secretsBelow(directory: string, sidecarGid?: number): Prom
     const path = join(directory, entry.name);
     if (entry.isDirectory()) found.push(...(await secretsBelow(path, sidecarGid)));
     else if (entry.name.endsWith('.key') || entry.name === 'key.pem')
-      found.push(...[(await factsOf(path, false, sidecarGid)) ?? []].flat());
+      found.push(...[(await fileFacts(path, false, sidecarGid)) ?? []].flat());
   }
   return found;
 }
 
 /** Reads the mode and owner of a file; undefined if it no longer exists, as agents replace certificates. */
-async function factsOf(path: string, directory: boolean, sidecarGid: number | undefined): Promise<FileFacts | undefined> {
+async function fileFacts(path: string, directory: boolean, sidecarGid: number | undefined): Promise<FileFacts | undefined> {
   try {
     const { gid, mode, uid } = await stat(path);
     return { path, directory, mode: mode & 0o777, uid, ...(gid === sidecarGid && { isForSidecars: true }) };

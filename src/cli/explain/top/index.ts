@@ -7,7 +7,7 @@ import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, paint, visible } from '#platform/terminal.ts';
 import { follow, printEvent, printResult } from '#cli/output/result.ts';
-import { tableOf } from './table.ts';
+import { renderTop } from './table.ts';
 
 export function addTopCommand(program: Command, action: Action): void {
   program
@@ -23,7 +23,7 @@ async function top(context: Context, subject: Subject): Promise<number> {
   const unanswered: Unanswered[] = [];
   const rows = await follow(context.ops.listUsage({ subject }), (event) => unanswered.push(event));
   if (signal.aborted) return exitCodes.interrupted;
-  printResult(context, rows, () => terminal.out(tableOf(subject, rows, terminal.colour, [])));
+  printResult(context, rows, () => terminal.out(renderTop(subject, rows, terminal.colour, [])));
   terminal.err(notesOf(terminal, unanswered));
   return unanswered.length > 0 ? exitCodes.failed : exitCodes.done;
 }
@@ -33,7 +33,7 @@ async function watchTop(context: Context, subject: Subject): Promise<void> {
   const widths: number[] = [];
   for await (const event of context.ops.watchUsage({ subject }))
     printEvent(context, event, ({ rows, unanswered }) => {
-      const table = tableOf(subject, rows, terminal.colour, widths);
+      const table = renderTop(subject, rows, terminal.colour, widths);
       const notes = notesOf(terminal, unanswered);
       if (terminal.interactive) return draw(terminal, notes + table);
       terminal.out(table);

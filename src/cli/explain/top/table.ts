@@ -39,7 +39,7 @@ const shared: Column[] = [
 const disk: Column = { name: 'DISK', cell: ({ disks = [] }) => fullestOf(disks) };
 
 /** Renders the table. `widths`: as for `renderTable`. */
-export function tableOf(subject: Subject, rows: readonly Row[], colour: boolean, widths: number[]): string {
+export function renderTop(subject: Subject, rows: readonly Row[], colour: boolean, widths: number[]): string {
   const columns = [...own[subject], ...shared, ...(subject === 'nodes' ? [disk] : [])];
   const cells = rows.map((row) => columns.map(({ cell }) => cell(row)));
   return renderTable(

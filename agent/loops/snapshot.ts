@@ -10,7 +10,7 @@ import { sameJson } from '#model/core/json.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { newPortsOf } from '#plan/network/ports/port-table.ts';
 import { portOf } from '#plan/network/addresses/service-addresses.ts';
-import { mayHaveNames, namesOf } from '#plan/network/firewall/packet-filter.ts';
+import { mayHaveNames, namesOf } from '#plan/network/firewall/updates.ts';
 import { tableOf, cgroupNameOf } from '#plan/network/firewall/table-names.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { processUserOf } from '#plan/grants/process-users.ts';

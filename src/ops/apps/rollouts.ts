@@ -2,7 +2,7 @@
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
 import { healthOfRevision, updateSettingsOf } from '#model/apps/defaults.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
-import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
+import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';

@@ -16,7 +16,7 @@ import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { planRebalance, type RebalancePlan } from '#plan/moves/rebalance/plan.ts';
 import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
+import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { explainMove, activeMoveOf } from '#plan/volumes/move-record.ts';
 
 /** What may move. */

@@ -13,7 +13,7 @@ import { entryOf, listKind, readRecords } from '#ops/store/read.ts';
 import { tableReader } from '#ops/store/snapshot.ts';
 import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
 import { type MoveInput, moveOptionsOf, movePrefixes } from '#ops/moves/moves.ts';
-import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
+import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { withIntent } from '#plan/nodes/intent.ts';
 

@@ -12,7 +12,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
-import { advanceAttempt } from './attempt.ts';
+import { advanceAttempt } from './backup-and-verify.ts';
 import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './keep.ts';
 import { planPrunes } from './prune.ts';
 import { repositoryOf, repositoryPathOf } from './repository.ts';

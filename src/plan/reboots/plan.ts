@@ -14,7 +14,7 @@ import { allows } from '#plan/placement/rules.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isKnown, type Known } from '#plan/core/finding.ts';
 import { type OsFacts, rebootCauses } from './os.ts';
-import { massLossRefusal } from '#plan/nodes/mass-loss.ts';
+import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { downWithout, rebootRefusal, type RebootStep, runsOn, stayingInstancesOf, stopsStore, type Voter } from './impact.ts';
 import { isRebooting } from './record.ts';

@@ -11,7 +11,7 @@ import {
   isHostFilterPending,
   isSidecarPending,
   isSidecarStarting,
-} from '#plan/network/firewall/packet-filter.ts';
+} from '#plan/network/firewall/updates.ts';
 import { tableOf, cgroupNameOf } from '#plan/network/firewall/table-names.ts';
 import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/apps/run.ts';
 import { runOfSlot } from '#model/volumes/mounts.ts';

@@ -53,7 +53,7 @@ import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
 import { isAlmostFull } from '#plan/images/unused-images.ts';
 import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
-import { filterProblem, isFilterBroken } from '#plan/network/firewall/packet-filter.ts';
+import { filterProblem, isFilterBroken } from '#plan/network/firewall/updates.ts';
 import { trustedHere } from '#plan/certificates/trust-bundle.ts';
 import { divergedCopies, reportedMarks } from '#plan/volumes/marks.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';

@@ -21,7 +21,7 @@ import { hasRuns, planPreviousJob, planJob } from '#plan/jobs/jobs.ts';
 import { planManaged } from '#plan/apps/replicas/reconcile.ts';
 import { backUpBeforeUpdate } from '#plan/backups/before-update.ts';
 import { planNodes } from './node-status.ts';
-import { forgetPeers } from '#plan/network/wireguard/peers.ts';
+import { forgetPeers } from '#plan/network/wireguard/deleted-peers.ts';
 import { placementConditions } from '#plan/placement/conditions.ts';
 import { ownAffinities } from '#plan/placement/rules.ts';
 import type { Plan } from '#plan/core/plan.ts';

@@ -16,7 +16,7 @@ import { outageDueInMs } from '#plan/apps/instances/outage.ts';
 import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/settling.ts';
 import { replaceAtMs } from '#plan/certificates/replacement.ts';
 import { type NodePlan, type NodeSnapshot, waitName } from '#plan/core/node/snapshot.ts';
-import { planPacketFilter } from '#plan/network/firewall/packet-filter.ts';
+import { planPacketFilter } from '#plan/network/firewall/updates.ts';
 import { planResolvConf } from '#plan/network/names/resolv-conf.ts';
 import { planTrust } from '#plan/certificates/trust-bundle.ts';
 

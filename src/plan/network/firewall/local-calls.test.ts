@@ -8,7 +8,7 @@ import { parseLocalConnections } from './local-connections.ts';
 import { localInbound, localProbeOf, endsCalls } from './local-calls.ts';
 import { localCallsProblem, pathAfter, type PathState, withoutDockerChains } from './local-path.ts';
 import { callersAfter, type CallRules, readyHere } from './local-targets.ts';
-import { planPacketFilter } from './packet-filter.ts';
+import { planPacketFilter } from './updates.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';

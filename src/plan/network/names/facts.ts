@@ -6,7 +6,7 @@ import { explain, type Explained } from '#model/explain/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { type AddressFacts, addressCapacityOf, decideAddresses, type Naming } from './addresses.ts';
+import { type AddressFacts, addressCapacityOf, decideAddresses, type Naming } from './virtual-addresses.ts';
 import { nameAccessOf } from '#plan/grants/reserved.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';

@@ -7,7 +7,7 @@ import { remove, replace } from '#plan/core/cluster/context.ts';
 import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
-import { decideAddresses } from './addresses.ts';
+import { decideAddresses } from './virtual-addresses.ts';
 import { addressFactsOf } from './facts.ts';
 
 /** Plans the writes of address records, as one transaction for each service. */

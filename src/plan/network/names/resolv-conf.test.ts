@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Run } from '#model/core/generated.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
-import { namesOf, packetFilterKey } from '#plan/network/firewall/packet-filter.ts';
+import { namesOf, packetFilterKey } from '#plan/network/firewall/updates.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import { nodeConditionsOf } from '#plan/apps/instances/report.ts';
 import type { KeyWait, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';

@@ -5,7 +5,7 @@ import type { Assignment, Run } from '#model/core/generated.ts';
 import { networkFilesOf } from '#model/apps/joins.ts';
 import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
 import type { Steps } from '#plan/core/node/local-instance.ts';
-import { mayHaveNames } from '#plan/network/firewall/packet-filter.ts';
+import { mayHaveNames } from '#plan/network/firewall/updates.ts';
 import { needsMesh, networkOf } from '#plan/network/addresses/service-addresses.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { dockerDns, type Unit, type UnitSpec } from '#plan/core/unit.ts';

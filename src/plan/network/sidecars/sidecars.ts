@@ -14,7 +14,7 @@ import { timestamp } from '#model/core/time.ts';
 import { isOnTrial } from '#model/network/trial.ts';
 import type { Blocked } from '#plan/core/plan.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
-import { arePortsPending, isTablePending } from '#plan/network/firewall/packet-filter.ts';
+import { arePortsPending, isTablePending } from '#plan/network/firewall/updates.ts';
 import { addressesInUse, takenAddresses } from '#plan/network/ports/port-table.ts';
 import {
   controlAddress,

@@ -16,8 +16,8 @@ import {
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { newPortsOf } from '#plan/network/ports/port-table.ts';
 import { planNode } from '#plan/loops/node/node.ts';
-import { cgroupNameOf, tableOf } from '#plan/network/firewall/table-names.ts';
-import { filterProblem, metadataGate, namesOf, packetFilterKey, planPacketFilter } from './packet-filter.ts';
+import { cgroupNameOf, tableOf } from './table-names.ts';
+import { filterProblem, metadataGate, namesOf, packetFilterKey, planPacketFilter } from './updates.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';

@@ -39,7 +39,7 @@ http.createServer((req, res) => {
 let cluster: Cluster;
 
 before(async () => {
-  cluster = await startCluster({ name: 'rotation', nodes: 2, controllers: 2, firstHost: 141, caddy: false, leafS });
+  cluster = await startCluster({ name: 'rotation', nodes: 2, controllers: 2, firstHost: 141, caddy: false, leafS, isDirect: true });
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   const on = (zone: string, env: Record<string, string> = {}): Manifest => ({

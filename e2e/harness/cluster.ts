@@ -272,8 +272,8 @@ async function logInAsAdmin(cluster: Pick<Cluster, 'controllers' | 'dir'>, { clu
   const { privateKey, privateKeyPem } = generateKey();
   const { certPem, fingerprintSha256, notAfter } = selfSigned('admin', { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
   const [cert, key] = [join(cluster.dir, 'admin.crt'), join(cluster.dir, 'admin.key')];
-  writeFileSync(cert, certPem);
-  writeFileSync(key, privateKeyPem);
+  writeFileSync(cert, certPem, { mode: 0o600 });
+  writeFileSync(key, privateKeyPem, { mode: 0o600 });
   const store = openEtcd({ endpoints });
   const value = encodeRecord({ fingerprint_sha256: fingerprintSha256, user: 'admin', role: 'admin', expires_at: timestamp(notAfter) });
   try {

@@ -9,7 +9,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
-import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
+import { type AgentHandle, type Cluster, direct, run } from '#e2e/harness/cluster.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
@@ -146,6 +146,7 @@ test('private keys appear in no store, log, process argument or world-readable f
 
 test('doctor runs all checks on a joined machine and finds no problem', async () => {
   const findings = await cluster.ctlJson<{ check: string; result: string; message: string }[]>([
+    ...direct,
     'doctor',
     '--agent-config',
     join(cluster.dir, `${agent.nodeId}.toml`),
@@ -254,6 +255,7 @@ test('removed rules are restored', async () => {
 
 test('doctor and the node report no problem', async () => {
   const findings = await cluster.ctlJson<{ check: string; result: string }[]>([
+    ...direct,
     'doctor',
     'machine',
     '--agent-config',

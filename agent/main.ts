@@ -21,7 +21,7 @@ import type { VolumeReport } from '#api/protocol.ts';
 import { askAddresses, askBackupKeys, askLogin, createSigner, reportPush, reportVolume, type SignerOptions } from '#api/signer-client.ts';
 import { reachRepository } from '#api/repository-client.ts';
 import { known } from '#ops/store/known.ts';
-import { createAgent } from '#agent/loops/agent.ts';
+import { Agent } from '#agent/loops/agent.ts';
 import { caddyAdminAddress, createCaddyAdmin } from '#agent/ingress/caddy.ts';
 import { clean } from './clean.ts';
 import { type AgentConfig, defaultConfigFile, pathsOf, readAgentConfig } from '#agent/config/config.ts';
@@ -347,7 +347,7 @@ async function serve(config: AgentConfig, flags: Flags, stopped: Promise<undefin
   const interfaces = await interfacesOf(config, log);
   const registry = createRegistry();
   createUsageMetrics(registry, () => interfaces.usage.sample());
-  const agent = createAgent(interfaces, config, registry);
+  const agent = new Agent(interfaces, config, registry);
   const health = await serveHealth({
     listen: config.health.listen,
     registry,

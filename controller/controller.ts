@@ -7,7 +7,7 @@ import { retryOnce } from '#platform/exceptions.ts';
 import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
 import type { BasePorts, Files, KeyValue, Registries, Store } from '#platform/ports.ts';
 import type { Vault } from '#store/secrets/vault.ts';
-import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
+import { type Pass, Runner } from '#loop/runner.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { clusterPrefix, keyOf, leaderKey } from '#model/core/keys.ts';
@@ -27,8 +27,8 @@ import type { Blocked } from '#plan/core/plan.ts';
 import { refusalText, type StoreRefusal, viewOfStore } from '#plan/store/store-trust.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { Outcome } from '#store/commit.ts';
-import { campaign, type Election, type Leadership } from '#store/election.ts';
-import { createEventRecorder, type EventOutcome, type EventRecorder } from '#store/events.ts';
+import { Election, type Leadership } from '#store/election.ts';
+import { type EventOutcome, EventRecorder } from '#store/events.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import { AddressChecks, type NodeNetwork } from '#controller/nodes/address-checks.ts';
 import type { Lead } from './alerts/alerts.ts';
@@ -89,29 +89,6 @@ export interface ControllerObserver {
   onEvents?: (outcome: EventOutcome, count: number) => void;
 }
 
-export interface Controller {
-  /** Resolves when the cluster has been read for the first time. */
-  readonly ready: Promise<void>;
-  leads(): boolean;
-  /** Returns the lead; undefined unless this controller leads and its copy of the cluster is live. */
-  lead(): Lead | undefined;
-  leader(): string | undefined;
-  /** Returns why this controller is not ready, as text; undefined if it is. */
-  unready(): string | undefined;
-  /** Checks whether `tables` has all records of a store that answers and is trusted. */
-  knowsCluster(): boolean;
-  /** Returns those of the images that the cluster needs; undefined if that is unknown now. */
-  neededImages(images: readonly string[]): string[] | undefined;
-  /** Resolves when no pass is running or due. */
-  idle(): Promise<void>;
-  /** Finishes the running pass and releases the lead. */
-  close(): Promise<void>;
-  readonly revision: number;
-  readonly invalidCount: number;
-  /** The records of the cluster, as last read from the store. */
-  readonly tables: ClusterTables;
-}
-
 /** The highest known revision is saved every 500 revisions: after a crash, a smaller loss of the store goes unnoticed. */
 const saveEveryRevisions = 500;
 const mirrorWaitMs = 100;
@@ -124,10 +101,11 @@ export async function createController(ports: ControllerPorts, config: Controlle
   await identity.load();
   // Fails at the start if the directory can't be written.
   await identity.save();
-  return new ClusterController({ ...ports, files }, config, identity);
+  return new Controller({ ...ports, files }, config, identity);
 }
 
-class ClusterController implements Controller {
+export class Controller {
+  /** Resolves when the cluster has been read for the first time. */
   readonly ready: Promise<void>;
   readonly #ports: ControllerPorts & { files: StateFiles };
   readonly #config: ControllerConfig;
@@ -170,7 +148,7 @@ class ClusterController implements Controller {
       onOutcome: (action, status) => config.observer?.onOutcome?.(action, status),
     });
     const fence = () => (this.#refusal === undefined ? this.#election?.leadership()?.fence : undefined);
-    this.#events = createEventRecorder({
+    this.#events = new EventRecorder({
       ...ports,
       clusterId: config.clusterId,
       by: `controller/${config.name}`,
@@ -180,7 +158,7 @@ class ClusterController implements Controller {
       onOutcome: config.observer?.onEvents,
     });
     this.#eventBound = new EventBound({ ...ports, clusterId: config.clusterId, fence });
-    this.#runner = createRunner({
+    this.#runner = new Runner({
       clock,
       random,
       log,
@@ -230,7 +208,7 @@ class ClusterController implements Controller {
 
   #campaign(): Election {
     const { clock, log, random, store } = this.#ports;
-    return campaign(store, {
+    return new Election(store, {
       key: leaderKey(this.#config.clusterId),
       value: this.#config.name,
       ttlS: this.#config.leaseS ?? 15,
@@ -257,6 +235,7 @@ class ClusterController implements Controller {
     return this.#election?.leadership() !== undefined;
   }
 
+  /** Returns the lead; undefined unless this controller leads and its copy of the cluster is live. */
   lead(): Lead | undefined {
     const term = this.#election?.leadership();
     if (!term || this.#mirror.state() !== 'live') return undefined;
@@ -271,6 +250,7 @@ class ClusterController implements Controller {
     return this.#mirror.revision;
   }
 
+  /** The records of the cluster, as last read from the store. */
   get tables(): ClusterTables {
     return this.#view.tables;
   }
@@ -279,6 +259,7 @@ class ClusterController implements Controller {
     return this.#view.tables.invalid.size;
   }
 
+  /** Returns why this controller is not ready, as text; undefined if it is. */
   unready(): string | undefined {
     const state = this.#mirror.state();
     if (state !== 'live')
@@ -288,6 +269,7 @@ class ClusterController implements Controller {
     return this.#refusal && refusalText(this.#refusal);
   }
 
+  /** Returns those of the images that the cluster needs; undefined if that is unknown now. */
   neededImages(images: readonly string[]): string[] | undefined {
     if (!this.knowsCluster()) return undefined;
     const { tables } = this.#view;
@@ -296,15 +278,17 @@ class ClusterController implements Controller {
     return needed && images.filter((image) => needed.has(fullReference(image)));
   }
 
-  /** Checks the store again, for decisions outside a pass: the last pass may have seen another store. */
+  /** Checks whether `tables` has all records of a store that answers and is trusted. */
   knowsCluster(): boolean {
     return this.#mirror.state() === 'live' && this.#trustsStore() && this.#view.isComplete;
   }
 
+  /** Resolves when no pass is running or due. */
   idle(): Promise<void> {
     return this.#runner.idle();
   }
 
+  /** Finishes the running pass and releases the lead. */
   async close(): Promise<void> {
     this.#compaction.stop();
     await this.#runner.stop();

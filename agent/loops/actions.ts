@@ -1,5 +1,5 @@
 // Runs the actions of each plan with the handlers of apply.ts.
-import { createExecutor, type Executor } from '#loop/executor.ts';
+import { Executor } from '#loop/executor.ts';
 import { failureOf } from '#model/explain/of-error.ts';
 import { eventsOfOutcome } from '#plan/loops/node/events.ts';
 import { type NodeAction, waitName } from '#plan/core/node/snapshot.ts';
@@ -25,7 +25,7 @@ export class Actions implements Part {
 
   constructor({ context, events, metrics, onFree }: ActionsOptions) {
     const { clock, random, log } = context.interfaces;
-    this.executor = createExecutor<NodeAction>({
+    this.executor = new Executor<NodeAction>({
       handlers: createHandlers(context),
       clock,
       random,

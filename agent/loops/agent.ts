@@ -2,7 +2,7 @@
 // Guarantees: the agent does nothing on the node before it has a session, unless it starts with a saved state during an outage of the
 // store. If another living agent has this node id, this one exits. `stop` changes neither its lease nor containers, sidecar and Caddy.
 import type { Registry } from 'prom-client';
-import { createRunner, type Pass, type Runner } from '#loop/runner.ts';
+import { type Pass, Runner } from '#loop/runner.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
@@ -23,32 +23,13 @@ import { createNamedParts, heartbeatKey, type NamedParts, type Wiring } from './
 import type { SnapshotRequest } from './snapshot.ts';
 import { keyOf } from '#model/core/keys.ts';
 
-/** The agent of one node. */
-export interface Agent {
-  /** Resolves when the agent runs. The store may still be unreachable then. */
-  start(): Promise<void>;
-  /** Resolves with the reason if the agent ends by itself: another agent has this node id. */
-  readonly ended: Promise<PhotonError>;
-  /** Drains and stops all apps, Caddy and the sidecars, for a shutdown of the machine. Call `stop` afterwards. */
-  shutDown(): Promise<void>;
-  /** Starts no new work. Running work gets graceMs, then is aborted. */
-  stop(graceMs: number): Promise<void>;
-  /** Returns why the agent needs a restart, or undefined. */
-  unhealthy(): string | undefined;
-  /** Returns why the agent is not ready, or undefined. */
-  unready(): string | undefined;
-}
-
 const noPassForMs = 180_000;
 
-/** Creates the agent. `registry` receives the agent's metrics. */
-export function createAgent(interfaces: LoopInterfaces, config: AgentConfig, registry?: Registry): Agent {
-  return new NodeAgent(interfaces, config, registry);
-}
-
-class NodeAgent implements Agent {
+/** Runs the passes of one node. `registry` receives the agent's metrics. */
+export class Agent {
   readonly #interfaces: LoopInterfaces;
   readonly #end = Promise.withResolvers<PhotonError>();
+  /** Resolves with the reason if the agent ends by itself: another agent has this node id. */
   readonly ended = this.#end.promise;
   readonly #metrics: AgentMetrics | undefined;
   readonly #parts: NamedParts;
@@ -62,7 +43,7 @@ class NodeAgent implements Agent {
   #startedAtMs = 0;
   #shutdown: PromiseWithResolvers<void> | undefined;
 
-  constructor(interfaces: LoopInterfaces, config: AgentConfig, registry: Registry | undefined) {
+  constructor(interfaces: LoopInterfaces, config: AgentConfig, registry?: Registry) {
     this.#interfaces = interfaces;
     this.#quietKeys = new Set([heartbeatKey, keyOf(config.cluster.cluster_id, 'history')]);
     this.#metrics = registry && createAgentMetrics(registry, { cluster: config.cluster.cluster_id, node: config.node.node_id });
@@ -89,29 +70,34 @@ class NodeAgent implements Agent {
     this.#list = listParts(wiring, this.#parts);
   }
 
+  /** Resolves when the agent runs. The store may still be unreachable then. */
   async start(): Promise<void> {
     const { clock, random, log } = this.#interfaces;
     this.#startedAtMs = clock.monotonic();
     for (const part of this.#list) await part.start?.();
-    this.#runner = createRunner({ clock, random, log, pass: (pass) => this.#pass(pass), onPass: (done) => this.#metrics?.pass(done) });
+    this.#runner = new Runner({ clock, random, log, pass: (pass) => this.#pass(pass), onPass: (done) => this.#metrics?.pass(done) });
   }
 
+  /** Drains and stops all apps, Caddy and the sidecars, for a shutdown of the machine. Call `stop` afterwards. */
   shutDown(): Promise<void> {
     this.#shutdown ??= Promise.withResolvers();
     this.#runner?.mark();
     return this.#shutdown.promise;
   }
 
+  /** Starts no new work. Running work gets graceMs, then is aborted. */
   async stop(graceMs: number): Promise<void> {
     await this.#runner?.stop();
     await closeParts(this.#list, graceMs);
   }
 
+  /** Returns why the agent needs a restart, or undefined. */
   unhealthy(): string | undefined {
     const sinceMs = this.#interfaces.clock.monotonic() - (this.#runner?.lastPassAt() ?? this.#startedAtMs);
     return sinceMs > noPassForMs ? `the agent has completed no pass for ${Math.round(sinceMs / 1000)} s` : undefined;
   }
 
+  /** Returns why the agent is not ready, or undefined. */
   unready(): string | undefined {
     return this.unhealthy() ?? whyNotTrusted(this.#lastPass?.reading);
   }

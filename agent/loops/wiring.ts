@@ -1,7 +1,7 @@
 // Connects the parts of the agent that call each other. A part that only needs the `Wiring` is created in the list of agent.ts.
 import type { PhotonError } from '#model/core/errors.ts';
 import type { Guard } from '#platform/ports.ts';
-import { createEventRecorder } from '#store/events.ts';
+import { EventRecorder } from '#store/events.ts';
 import { Actions } from './actions.ts';
 import { type ApplyContext, pullForOrder } from './apply.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
@@ -143,7 +143,7 @@ export function createNamedParts(wiring: Wiring) {
 }
 
 function createEvents({ common, metrics, lastPass }: Wiring) {
-  return createEventRecorder({
+  return new EventRecorder({
     ...common,
     by: `agent/${common.nodeId}`,
     fence: common.guard,

@@ -62,10 +62,6 @@ class Bed {
       session: {
         guard: () => ({ key: livenessKey, modRevision: liveness.modRevision }),
         recheck: () => undefined,
-        seen: () => undefined,
-        waitsFor: () => undefined,
-        proceed: () => undefined,
-        close: () => Promise.resolve(),
       },
     });
   }

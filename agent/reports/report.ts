@@ -41,7 +41,7 @@ export interface ReportView {
   /** The copies on which apps have started, by the name of their instance. */
   copies?: ReadonlyMap<string, CopyIds> | undefined;
   heartbeatS: number;
-  session: Session;
+  session: Pick<Session, 'guard' | 'recheck'>;
 }
 
 export interface ReporterOptions extends NodePorts {

@@ -9,7 +9,7 @@ import type { AgentPaths } from '#agent/config/config.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, StoreReading } from '#agent/core/part.ts';
 import type { AgentIdentity } from './agent-identity.ts';
-import { openSession, type Session } from './session.ts';
+import { Session } from './session.ts';
 
 interface NodeSessionOptions extends Pick<AgentInterfaces, 'clock' | 'files' | 'log' | 'random' | 'store'> {
   clusterId: string;
@@ -65,7 +65,7 @@ export class NodeSession implements Part {
 
   #open(ttlS: number): Session {
     const { store, clock, random, log, files, clusterId, nodeId, paths, identity, events, onChange, onRefused } = this.#options;
-    return openSession({
+    return new Session({
       store,
       clock,
       random,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
-import { openSession, type Session } from './session.ts';
+import { Session } from './session.ts';
 import { type Bed, cluster, configOf, withBed } from '#agent/testing/testbed.ts';
 
 const identity = { agent_uid: 'u', machine_id: 'm', boot_id: 'b', version: 'test' };
@@ -11,7 +11,7 @@ async function sessionIn(bed: Bed): Promise<Session> {
   const { files } = host.ports({ clusterId: cluster, nodeId: 'node-1', dataDir: configOf('node-1').data_dir });
   await bed.put('meta', {});
   const { kv: meta } = await store.get('meta');
-  return openSession({
+  return new Session({
     store,
     clock,
     random,

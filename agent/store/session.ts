@@ -7,7 +7,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Liveness } from '#model/core/generated.ts';
 import { show } from '#model/core/problem.ts';
 import { type Claimant, claimLiveness, claimMs, type Holder } from '#plan/store/liveness-claim.ts';
-import { holdLease, type LeaseHolder } from '#store/lease.ts';
+import { LeaseHolder } from '#store/lease.ts';
 
 export interface SessionOptions extends BasePorts {
   store: Store;
@@ -28,33 +28,11 @@ export interface SessionOptions extends BasePorts {
   onRefused: (error: PhotonError) => void;
 }
 
-export interface Session {
-  /** Returns the guard for every write; undefined while there is no session. */
-  guard(): Guard | undefined;
-  /** Checks whether the session still exists. Call after its guard has refused a write. */
-  recheck(): void;
-  /**
-   * Takes the mirrored record and its store revision. If another program has changed or deleted the record, the agent checks its session
-   * again.
-   */
-  seen(kv: KeyValue | undefined, revision: number): void;
-  /** Returns why there is no session yet, as text. */
-  waitsFor(): string | undefined;
-  /** Begins a session that had to wait for a trusted store. Call while the store is trusted. */
-  proceed(): void;
-  /** Ends the session. Unless it is revoked, the lease and the record stay for the next run. */
-  close(options: { revoke: boolean }): Promise<void>;
-}
-
-export function openSession(options: SessionOptions): Session {
-  return new AgentSession(options);
-}
-
 const retryMs = 1000;
 
 type Written = Pick<KeyValue, 'modRevision' | 'createRevision' | 'version'>;
 
-class AgentSession implements Session {
+export class Session {
   readonly #options: SessionOptions;
   readonly #holder: LeaseHolder;
   readonly #closed = new AbortController();
@@ -69,7 +47,7 @@ class AgentSession implements Session {
     this.#options = options;
     this.#session = options.random.hex(16);
     const { store, clock, random, log, ttlS, kept } = options;
-    this.#holder = holdLease(store, {
+    this.#holder = new LeaseHolder(store, {
       ttlS,
       clock,
       random,
@@ -80,27 +58,36 @@ class AgentSession implements Session {
     });
   }
 
+  /** Returns the guard for every write; undefined while there is no session. */
   guard(): Guard | undefined {
     return this.#modRevision === undefined ? undefined : { key: this.#options.key, modRevision: this.#modRevision };
   }
 
+  /** Checks whether the session still exists. Call after its guard has refused a write. */
   recheck(): void {
     this.#end();
     this.#begin();
   }
 
+  /**
+   * Takes the mirrored record and its store revision. If another program has changed or deleted the record, the agent checks its session
+   * again.
+   */
   seen(kv: KeyValue | undefined, revision: number): void {
     if (this.#modRevision !== undefined && (kv?.modRevision ?? revision) > this.#modRevision) this.recheck();
   }
 
+  /** Returns why there is no session yet, as text. */
   waitsFor(): string | undefined {
     return this.#waitsFor;
   }
 
+  /** Begins a session that had to wait for a trusted store. Call while the store is trusted. */
   proceed(): void {
     if (this.#modRevision === undefined && !this.#closed.signal.aborted && this.#holder.current() !== undefined) this.#begin();
   }
 
+  /** Ends the session. Unless it is revoked, the lease and the record stay for the next run. */
   async close(options: { revoke: boolean }): Promise<void> {
     this.#closed.abort();
     await this.#holder.close(options);

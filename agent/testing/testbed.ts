@@ -14,7 +14,7 @@ import { generationFacts, recordsOf } from '#pki/ca/authority-record.ts';
 import type { DiskSpace } from '#plan/core/node/snapshot.ts';
 import { commit } from '#store/commit.ts';
 import { type MemoryClient, MemoryStore } from '#store/testing/memory-store.ts';
-import { type Agent, createAgent } from '#agent/loops/agent.ts';
+import { Agent } from '#agent/loops/agent.ts';
 import type { LoopInterfaces } from '#agent/loops/interfaces.ts';
 import type { LocalPolicy } from '#agent/core/policy.ts';
 import type { AgentConfig } from '#agent/config/config.ts';
@@ -157,7 +157,7 @@ export class Bed {
     const ports = this.host.ports({ clusterId: cluster, nodeId, dataDir: config.data_dir });
     const client = this.store.client(`${nodeId}-${this.runs.length}`);
     ports.life.onEnd(() => client.setPartition('silent'));
-    const agent = createAgent(
+    const agent = new Agent(
       {
         ...ports,
         engines: config.docker.enabled ? ports.engines : { process: ports.engines.process },

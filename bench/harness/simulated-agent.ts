@@ -1,5 +1,5 @@
 // The real agent on a simulated machine, with its own connection to a real etcd.
-import { createAgent } from '#agent/loops/agent.ts';
+import { Agent } from '#agent/loops/agent.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import type { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
 import { configOf } from '#agent/testing/testbed.ts';
@@ -32,7 +32,7 @@ export async function startAgent(
   host.docker.images.add(image);
   const { caddy: _caddy, ...ports } = host.ports({ clusterId, nodeId: config.node.node_id, dataDir: config.data_dir });
   const store = openEtcd({ endpoints });
-  const agent = createAgent(
+  const agent = new Agent(
     {
       ...ports,
       store,

@@ -6,7 +6,7 @@ import { version } from '#platform/version.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { holdLease } from '#store/lease.ts';
+import { LeaseHolder } from '#store/lease.ts';
 
 export interface PresenceOptions extends ClusterPorts {
   /** Guard of the writes; undefined while this controller does not trust the store. */
@@ -75,7 +75,7 @@ export function announce(options: PresenceOptions): Presence {
       if (!closed) clock.after(retryMs, tell);
     });
   };
-  const holder = holdLease(store, { ttlS, clock, random, log, onHeld: tell });
+  const holder = new LeaseHolder(store, { ttlS, clock, random, log, onHeld: tell });
   return {
     tell,
     noteBackup: (status) => {

@@ -4,7 +4,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import type { Log, Store } from '#platform/ports.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import type { StoreInspector } from '#ops/core/context.ts';
-import { openStoreAccess } from '#store/etcd/access.ts';
+import { StoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { logContact, storeOptions } from '#store/options.ts';
 import { withFormatGuard } from '#store/format-guard.ts';
@@ -36,7 +36,7 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
   const tls = new TlsPin(directory, clusterId, cluster.endpoints);
   const endpoints = (): readonly string[] => tls.secured(cluster.endpoints);
   const options = { ...storeOptions(endpoints(), cluster, tls), ...(identity && { identity }) };
-  const access = openStoreAccess(clusterId, options);
+  const access = new StoreAccess(clusterId, options);
   return {
     // The controller's own record reports that it is frozen.
     store: withFormatGuard(openEtcd({ ...options, ...logContact(log, endpoints) }), clusterId, {

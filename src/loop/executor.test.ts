@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PhotonError } from '#model/core/errors.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
-import { type ActionOutcome, createExecutor, type ExecutorOptions } from './executor.ts';
+import { type ActionOutcome, Executor, type ExecutorOptions } from './executor.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 
@@ -13,7 +13,7 @@ function setUp(more: Partial<ExecutorOptions<Test>> = {}) {
   const trace: string[] = [];
   const outcomes: ActionOutcome<Test>[] = [];
   const free: string[] = [];
-  const executor = createExecutor<Test>({
+  const executor = new Executor<Test>({
     clock,
     random: seededRandom(7),
     log: silentLog,

@@ -41,23 +41,6 @@ export interface ExecutorOptions<A extends Action> extends BasePorts {
   onFree?: (key: string) => void;
 }
 
-/** Runs actions in the background. A failure reaches the caller through `onOutcome` and `backoffs`, never as an exception. */
-export interface Executor<A extends Action> {
-  /** Starts the actions of every key that is neither busy nor in backoff; the next plan covers the rest. Returns how many it accepted. */
-  submit(actions: readonly A[]): number;
-  /** Keys whose actions run or are queued. */
-  busy(): ReadonlySet<string>;
-  /** By wait name: see `waitName`. */
-  backoffs(): ReadonlyMap<string, KeyBackoff>;
-  /** Ends the key's backoff. For callers that know that the cause of the failure has changed. */
-  forget(key: string): void;
-  /** Milliseconds until the first backoff ends, or undefined. */
-  nextRetryInMs(): number | undefined;
-  idle(): Promise<void>;
-  /** Accepts no more actions, waits up to `graceMs` for the running ones, then aborts them and waits for their end. */
-  stop(graceMs: number): Promise<void>;
-}
-
 interface Failure {
   key: string;
   backoff: Backoff;
@@ -66,12 +49,11 @@ interface Failure {
   rule: BackoffRule;
 }
 
-/** The caller must call `stop`. */
-export function createExecutor<A extends Action>(options: ExecutorOptions<A>): Executor<A> {
-  return new ActionExecutor(options);
-}
-
-class ActionExecutor<A extends Action> implements Executor<A> {
+/**
+ * Runs actions in the background. A failure reaches the caller through `onOutcome` and `backoffs`, never as an exception. The caller must
+ * call `stop`.
+ */
+export class Executor<A extends Action> {
   readonly #options: ExecutorOptions<A>;
   readonly #queue: PQueue;
   readonly #busy = new Set<string>();
@@ -84,6 +66,7 @@ class ActionExecutor<A extends Action> implements Executor<A> {
     this.#queue = new PQueue({ concurrency: options.concurrency });
   }
 
+  /** Starts the actions of every key that is neither busy nor in backoff; the next plan covers the rest. Returns how many it accepted. */
   submit(actions: readonly A[]): number {
     if (this.#stopped) return 0;
     const now = this.#options.clock.monotonic();
@@ -97,10 +80,12 @@ class ActionExecutor<A extends Action> implements Executor<A> {
     return started;
   }
 
+  /** Keys whose actions run or are queued. */
   busy(): ReadonlySet<string> {
     return this.#busy;
   }
 
+  /** By wait name: see `waitName`. */
   backoffs(): ReadonlyMap<string, KeyBackoff> {
     const now = this.#options.clock.monotonic();
     const result = new Map<string, KeyBackoff>();
@@ -111,10 +96,12 @@ class ActionExecutor<A extends Action> implements Executor<A> {
     return result;
   }
 
+  /** Ends the key's backoff. For callers that know that the cause of the failure has changed. */
   forget(key: string): void {
     for (const [name, failure] of this.#failures) if (failure.key === key) this.#failures.delete(name);
   }
 
+  /** Milliseconds until the first backoff ends, or undefined. */
   nextRetryInMs(): number | undefined {
     const waits = [...this.backoffs().values()].map((backoff) => backoff.remainingMs).filter((remainingMs) => remainingMs > 0);
     return waits.length === 0 ? undefined : Math.min(...waits);
@@ -124,6 +111,7 @@ class ActionExecutor<A extends Action> implements Executor<A> {
     return this.#queue.onIdle();
   }
 
+  /** Accepts no more actions, waits up to `graceMs` for the running ones, then aborts them and waits for their end. */
   async stop(graceMs: number): Promise<void> {
     this.#stopped = true;
     this.#queue.clear();

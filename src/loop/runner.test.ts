@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
-import { createRunner, type Pass, type RunnerOptions } from './runner.ts';
+import { type Pass, Runner, type RunnerOptions } from './runner.ts';
 
 function setUp(pass: RunnerOptions['pass'], more: Partial<RunnerOptions> = {}) {
   const clock = new SimulatedClock();
   const passes: Pass[] = [];
-  const runner = createRunner({
+  const runner = new Runner({
     clock,
     random: seededRandom(1),
     log: silentLog,

@@ -31,24 +31,8 @@ interface PassDone {
   full: boolean;
 }
 
-/** Schedules the passes of one loop. */
-export interface Runner {
-  /** Marks one key, or everything if no key is given. */
-  mark(key?: string): void;
-  /** Resolves when no pass runs and no key is marked. */
-  idle(): Promise<void>;
-  /** Monotonic ms of the end of the last successful pass; undefined before the first. */
-  lastPassAt(): number | undefined;
-  /** Starts no further pass; resolves when the running one has ended. */
-  stop(): Promise<void>;
-}
-
-/** Schedules the first pass, a full one, at once. The caller must call `stop`. */
-export function createRunner(options: RunnerOptions): Runner {
-  return new PassRunner(options);
-}
-
-class PassRunner implements Runner {
+/** Schedules the passes of one loop; the first, a full one, at once. The caller must call `stop`. */
+export class Runner {
   readonly #options: RunnerOptions;
   readonly #fullEveryMs: number;
   #dirty = new Set<string>();
@@ -68,6 +52,7 @@ class PassRunner implements Runner {
     this.#wakeIn(0);
   }
 
+  /** Marks one key, or everything if no key is given. */
   mark(key?: string): void {
     if (this.#stopped) return;
     if (key === undefined) this.#full = true;
@@ -75,15 +60,18 @@ class PassRunner implements Runner {
     if (!this.#running && this.#failures === 0) this.#wakeIn(this.#options.gatherMs ?? 5);
   }
 
+  /** Resolves when no pass runs and no key is marked. */
   idle(): Promise<void> {
     if (!this.#running && !this.#marked()) return Promise.resolve();
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
+  /** Monotonic ms of the end of the last successful pass; undefined before the first. */
   lastPassAt(): number | undefined {
     return this.#lastPassAt;
   }
 
+  /** Starts no further pass; resolves when the running one has ended. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#wake?.timer.cancel();

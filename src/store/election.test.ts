@@ -4,7 +4,7 @@ import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { leaderKey } from '#model/core/keys.ts';
 import { commit } from './commit.ts';
-import { campaign, type Election } from './election.ts';
+import { Election } from './election.ts';
 import { type MemoryClient, MemoryStore } from './testing/memory-store.ts';
 import { TestLog } from './testing/helpers.ts';
 
@@ -25,7 +25,7 @@ function setUp(count: number) {
     const name = `c${at}`;
     const store = server.client(name);
     const heard: string[] = [];
-    const election = campaign(store, {
+    const election = new Election(store, {
       key,
       value: name,
       ttlS,
@@ -112,7 +112,7 @@ test('a lost response during the election neither blocks it nor elects two leade
   const store = server.client('one');
   store.faults.lostAnswers = 1;
   const heard: string[] = [];
-  const election = campaign(store, {
+  const election = new Election(store, {
     key,
     value: 'one',
     ttlS,

@@ -6,7 +6,7 @@ import type { BasePorts, Guard, KeyValue, Store, Timer } from '#platform/ports.t
 import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/core/errors.ts';
-import { holdLease, type LeaseHolder } from './lease.ts';
+import { LeaseHolder } from './lease.ts';
 
 /** One period in which this process leads. */
 export interface Leadership {
@@ -29,24 +29,10 @@ export interface ElectionOptions extends BasePorts {
   onDeposed: (reason: string) => void;
 }
 
-/** This process's view of an election in which it is a candidate. */
-export interface Election {
-  /** Returns the leadership; undefined unless this process certainly leads. */
-  leadership(): Leadership | undefined;
-  /** Last known value of the leader key. */
-  leader(): string | undefined;
-  /** Steps down, so that another process can take over at once. Calls onDeposed if this process led. */
-  close(): Promise<void>;
-}
-
 const retryMs = 500;
 
-/** Returns at once, and stays a candidate until `close`, also after it was deposed. */
-export function campaign(store: Store, options: ElectionOptions): Election {
-  return new Candidate(store, options);
-}
-
-class Candidate implements Election {
+/** Makes this process a candidate of an election until `close`, even after it was deposed. */
+export class Election {
   readonly #store: Store;
   readonly #options: ElectionOptions;
   readonly #closed = new AbortController();
@@ -61,7 +47,7 @@ class Candidate implements Election {
     this.#store = store;
     this.#options = options;
     const { ttlS, clock, random, log } = options;
-    this.#lease = holdLease(store, {
+    this.#lease = new LeaseHolder(store, {
       ttlS,
       clock,
       random,
@@ -75,14 +61,17 @@ class Candidate implements Election {
     keepRunning(clock, this.#closed.signal, 'election', () => this.#run());
   }
 
+  /** Returns the leadership; undefined unless this process certainly leads. */
   leadership(): Leadership | undefined {
     return this.#isLeaseValid() ? this.#leadership : undefined;
   }
 
+  /** Last known value of the leader key. */
   leader(): string | undefined {
     return this.#leader;
   }
 
+  /** Steps down, so that another process can take over at once. Calls onDeposed if this process led. */
   async close(): Promise<void> {
     this.#closed.abort();
     this.#wake();

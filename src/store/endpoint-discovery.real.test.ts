@@ -10,7 +10,7 @@ import { systemRandom } from '#platform/random.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { openStoreAccess } from './etcd/access.ts';
+import { StoreAccess } from './etcd/access.ts';
 import { openEtcd } from './etcd/client.ts';
 import { openMirror } from './mirror.ts';
 import { EndpointDiscovery } from './endpoint-discovery.ts';
@@ -51,7 +51,7 @@ test('a client of a plaintext store that now requires certificates finds the new
   const tls = [`--cert-file=${certFile}`, `--key-file=${keyFile}`, `--trusted-ca-file=${caFile}`, '--client-cert-auth'];
   const urls = [`--listen-client-urls=${plain},${secure[0]}`, `--advertise-client-urls=${secure[0]}`];
   const etcd = await startEtcd({ args: [...urls, ...tls] });
-  const access = openStoreAccess('demo', { endpoints: secure, ...certificates.write('controller', { kind: 'controller' }) });
+  const access = new StoreAccess('demo', { endpoints: secure, ...certificates.write('controller', { kind: 'controller' }) });
   const files = certificates.write('node', { kind: 'node', name: 'a' });
   const identity = {
     ca: readFileSync(caFile, 'utf8'),

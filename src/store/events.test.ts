@@ -8,7 +8,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import type { EventNote } from '#plan/core/event.ts';
-import { createEventRecorder, type EventOptions, type EventOutcome, type EventRecorder } from './events.ts';
+import { type EventOptions, type EventOutcome, EventRecorder } from './events.ts';
 import { type MemoryClient, MemoryStore } from './testing/memory-store.ts';
 
 const ready: EventNote = { kind: 'instance', id: 'web-0-aaaaaa', service: 'web', reason: 'ready', message: 'ready' };
@@ -28,7 +28,7 @@ class Bed {
       const { revision } = await this.hand.transact([], [{ type: 'put', key: fenceKey, value: 'session' }]);
       this.fence = { key: fenceKey, modRevision: revision };
     }
-    return createEventRecorder({
+    return new EventRecorder({
       store: this.client,
       clock: this.clock,
       log: silentLog,

@@ -33,15 +33,6 @@ export interface EventOptions extends ClusterStore {
 
 export type EventOutcome = 'written' | 'dropped';
 
-/** Queues events and writes them in the background; a full queue drops events. */
-export interface EventRecorder {
-  note(notes: readonly EventNote[]): void;
-  /** Discards the queue: the caller may no longer report it. */
-  forget(): void;
-  /** Writes the queue, for at most two seconds. */
-  close(): Promise<void>;
-}
-
 /** Events within this time share a write. */
 const gatherMs = 500;
 /** Pause between two writes of one key. It grows while the message stays the same, so that an endless loop of events costs little. */
@@ -74,12 +65,11 @@ interface Known {
   windowMs: number;
 }
 
-/** Creates a recorder. The caller must call `close`, which writes the rest of the queue. */
-export function createEventRecorder(options: EventOptions): EventRecorder {
-  return new Recorder(options);
-}
-
-class Recorder implements EventRecorder {
+/**
+ * Queues events and writes them in the background; a full queue drops events. The caller must call `close`, which writes the rest of the
+ * queue.
+ */
+export class EventRecorder {
   readonly #options: EventOptions;
   #pending = new Map<string, Pending>();
   /** In the order of their last write. */
@@ -118,6 +108,7 @@ class Recorder implements EventRecorder {
     this.#schedule();
   }
 
+  /** Discards the queue: the caller may no longer report it. */
   forget(): void {
     this.#forgotten++;
     this.#drop(this.#pending.size, 'this program may no longer report them');
@@ -125,6 +116,7 @@ class Recorder implements EventRecorder {
     this.#known.clear();
   }
 
+  /** Writes the queue, for at most two seconds. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#timer?.cancel();

@@ -35,17 +35,6 @@ const compareEveryMs = 3_600_000;
 /** An older event may be compacted (the store keeps 15 minutes), and asking for it would cost a list. */
 const recentMs = 600_000;
 
-/** The running watch of one prefix of a mirror. */
-export interface Follower {
-  /** The watch is open and confirmed. */
-  readonly live: boolean;
-  /** Monotonic time of the last response. */
-  readonly contactAt: number;
-  /** Lists again, as another prefix has shown a different history. */
-  onHistoryChange(): void;
-  close(): void;
-}
-
 /** The callbacks through which a follower reports to its mirror. */
 export interface FollowOptions extends BasePorts {
   /** This key identifies the store's history: it is read again before a resumed watch counts as live. */
@@ -56,12 +45,8 @@ export interface FollowOptions extends BasePorts {
   onRestored(): void;
 }
 
-/** Follows the prefix from `revision`, whose list the map already contains. */
-export function followPrefix(store: Store, prefix: string, revision: number, map: KeyMap, options: FollowOptions): Follower {
-  return new PrefixFollower(store, prefix, revision, map, options);
-}
-
-class PrefixFollower implements Follower {
+/** Watches one prefix of a mirror from `revision`, whose list the map already contains. */
+export class Follower {
   readonly #store: Store;
   readonly #prefix: string;
   readonly #map: KeyMap;
@@ -96,14 +81,17 @@ class PrefixFollower implements Follower {
     keepRunning(clock, signal, 'store_watch', () => this.#compareForever());
   }
 
+  /** The watch is open and confirmed. */
   get live(): boolean {
     return this.#live;
   }
 
+  /** Monotonic time of the last response. */
   get contactAt(): number {
     return this.#contactAt;
   }
 
+  /** Lists again, as another prefix has shown a different history. */
   onHistoryChange(): void {
     this.#historyChanged = true;
     this.#interrupt?.();

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { Files } from '#platform/ports.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
-import { holdLease, type LeaseOptions } from './lease.ts';
+import { LeaseHolder, type LeaseOptions } from './lease.ts';
 import { MemoryStore } from './testing/memory-store.ts';
 import { TestLog } from './testing/helpers.ts';
 
@@ -44,7 +44,7 @@ function setUp() {
 
 test('keeps a lease alive for hours, and on disk', async () => {
   const { clock, store, files, heard, options } = setUp();
-  const holder = holdLease(store, options);
+  const holder = new LeaseHolder(store, options);
   await clock.advance(4 * 3_600_000);
   const lease = holder.current();
   assert.ok(lease);
@@ -58,7 +58,7 @@ test('keeps a lease alive for hours, and on disk', async () => {
 test('a lease survives a store that needs two thirds of its duration for each answer', async () => {
   const { clock, store, heard, options } = setUp();
   store.faults.delayMs = 5000;
-  const holder = holdLease(store, options);
+  const holder = new LeaseHolder(store, options);
   await clock.advance(3_600_000);
   assert.deepEqual(heard, [`held ${holder.current()}`]);
   await holder.close({ revoke: false });
@@ -66,13 +66,13 @@ test('a lease survives a store that needs two thirds of its duration for each an
 
 test('a restart resumes the lease, and its keys survive', async () => {
   const { clock, store, heard, options } = setUp();
-  const first = holdLease(store, options);
+  const first = new LeaseHolder(store, options);
   await clock.advance(0);
   const lease = first.current() ?? '';
   const { revision } = await store.transact([], [{ type: 'put', key: 'liveness', value: 'x', lease }]);
   await first.close({ revoke: false });
   await clock.advance(10_000);
-  const second = holdLease(store, options);
+  const second = new LeaseHolder(store, options);
   await clock.advance(60_000);
   assert.deepEqual(heard, [`held ${lease}`, `resumed ${lease}`]);
   assert.equal((await store.get('liveness')).kv?.modRevision, revision);
@@ -88,7 +88,7 @@ test('a resumed lease that is shorter than the current setting is renewed by its
   let renewals = 0;
   // A flood loses the lease, and so ends.
   t.mock.method(store, 'leaseKeepAlive', (id: string) => (++renewals > 30 ? Promise.resolve(0) : keepAlive(id)));
-  const holder = holdLease(store, { ...options, ttlS: 300 });
+  const holder = new LeaseHolder(store, { ...options, ttlS: 300 });
   await clock.advance(60_000);
   assert.deepEqual(heard, [`resumed ${lease}`]);
   await holder.close({ revoke: false });
@@ -97,11 +97,11 @@ test('a resumed lease that is shorter than the current setting is renewed by its
 test('a lease that expired during a restart is replaced, without a call of onLost', async () => {
   const { clock, store, files, heard, options } = setUp();
   files.files.set('/data/lease', '123456\n');
-  const holder = holdLease(store, options);
+  const holder = new LeaseHolder(store, options);
   await clock.advance(0);
   assert.deepEqual(heard, [`held ${holder.current()}`]);
   files.files.set('/data/lease', 'rubbish');
-  const other = holdLease(store, options);
+  const other = new LeaseHolder(store, options);
   await clock.advance(0);
   assert.equal(heard.length, 2);
   await holder.close({ revoke: true });
@@ -111,7 +111,7 @@ test('a lease that expired during a restart is replaced, without a call of onLos
 
 test('an outage shorter than the lease has no effect; a longer one loses it once, and a new lease follows', async () => {
   const { clock, server, store, heard, options } = setUp();
-  const holder = holdLease(store, options);
+  const holder = new LeaseHolder(store, options);
   await clock.advance(5_500);
   const lease = holder.current();
   store.setPartition('refused');
@@ -136,7 +136,7 @@ test('waits at the start for a store that is unreachable or full', async () => {
   const { clock, server, store, heard, options } = setUp();
   store.setPartition('refused');
   server.setFull(true);
-  const holder = holdLease(store, options);
+  const holder = new LeaseHolder(store, options);
   await clock.advance(60_000);
   store.setPartition('none');
   await clock.advance(60_000);
@@ -149,7 +149,7 @@ test('waits at the start for a store that is unreachable or full', async () => {
 test('an exception in a handler has no effect; close ends a wait at once', async () => {
   const { clock, store, options } = setUp();
   const log = new TestLog();
-  const holder = holdLease(store, { ...options, log, onHeld: () => assert.fail('of the test') });
+  const holder = new LeaseHolder(store, { ...options, log, onHeld: () => assert.fail('of the test') });
   await clock.advance(60_000);
   assert.ok(holder.current());
   assert.ok(log.lines.some((line) => line.level === 'error'));

@@ -18,27 +18,14 @@ export interface LeaseOptions extends BasePorts {
   onLost?: (lease: string) => void;
 }
 
-/** Keeps one lease alive at a time. Lease ids are decimal text. */
-export interface LeaseHolder {
-  /** The lease, or undefined while there is none. */
-  current(): string | undefined;
-  /** Returns the monotonic time until which the lease lives without another renewal; -Infinity without a lease. */
-  aliveUntil(): number;
-  /** Renews the lease now. Call it if the store has refused the lease: the next renewal may be minutes away. */
-  check(): void;
-  /** Stops the renewal; revokes the lease only if asked. */
-  close(options: { revoke: boolean }): Promise<void>;
-}
-
 const keepAliveShare = 1 / 3;
 const retryMs = { first: 200, most: 2_000 };
 
-/** Returns at once, without a lease: `onHeld` reports the first one. The caller must call `close`. */
-export function holdLease(store: Store, options: LeaseOptions): LeaseHolder {
-  return new Holder(store, options);
-}
-
-class Holder implements LeaseHolder {
+/**
+ * Keeps one lease alive at a time. It begins without one: `onHeld` reports the first. Lease ids are decimal text. The caller must call
+ * `close`.
+ */
+export class LeaseHolder {
   readonly #store: Store;
   readonly #options: LeaseOptions;
   readonly #closed = new AbortController();
@@ -55,18 +42,22 @@ class Holder implements LeaseHolder {
     keepRunning(options.clock, this.#closed.signal, 'lease', () => this.#run());
   }
 
+  /** The lease, or undefined while there is none. */
   current(): string | undefined {
     return this.#current;
   }
 
+  /** Returns the monotonic time until which the lease lives without another renewal; -Infinity without a lease. */
   aliveUntil(): number {
     return this.#aliveUntil;
   }
 
+  /** Renews the lease now. Call it if the store has refused the lease: the next renewal may be minutes away. */
   check(): void {
     this.#pause.abort();
   }
 
+  /** Stops the renewal; revokes the lease only if asked. */
   async close({ revoke }: { revoke: boolean }): Promise<void> {
     // Does not wait for a running call, as the store may be unreachable; its result is ignored.
     this.#closed.abort();

@@ -9,27 +9,10 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { jittered } from '#platform/random.ts';
 import { KeyMap } from './key-map.ts';
 import { covers } from '#model/core/keys.ts';
-import { type Change, type ChangeSet, type Follower, followPrefix } from './follow.ts';
+import { type Change, type ChangeSet, Follower } from './follow.ts';
 
 /** listing: the first list is not complete. live: every watch is open. stale: the data may be old. */
 export type MirrorState = 'listing' | 'live' | 'stale';
-
-/** Reads are synchronous and never fail. While the store is unreachable they return the last known data: check `state`. */
-export interface Mirror {
-  /** Resolves after the first list; waits while the store is unreachable, and rejects with `aborted` if it is closed before. */
-  readonly ready: Promise<void>;
-  /** Highest revision of any prefix; decreases only if the store was emptied or restored. */
-  readonly revision: number;
-  state(): MirrorState;
-  /** Returns the oldest of the watches' last responses, as monotonic time; -Infinity before the first list. */
-  lastContactAt(): number;
-  get(key: string): KeyValue | undefined;
-  /** Iterates over a prefix in the order of the keys. Do not keep the iterator over an await. */
-  entries(prefix: string): Iterable<KeyValue>;
-  /** Calls `handler` after each change of the map, including the first list (`relisted`), and with no changes at a new state. */
-  onChange(handler: (change: ChangeSet) => void): { cancel(): void };
-  close(): void;
-}
 
 /** What a mirror needs beside its store and its prefixes. */
 export interface MirrorPorts extends BasePorts {
@@ -47,12 +30,14 @@ export function openMirror(store: Store, prefixes: readonly string[], ports: Mir
       throw new PhotonError('invalid_argument', `the mirror's prefixes overlap (${wider ?? prefix})`, { where: prefix });
     }
   }
-  return new StoreMirror(store, prefixes, ports);
+  return new Mirror(store, prefixes, ports);
 }
 
 const listRetryMs = { first: 200, most: 5_000 };
 
-class StoreMirror implements Mirror {
+/** Reads are synchronous and never fail. While the store is unreachable they return the last known data: check `state`. */
+export class Mirror {
+  /** Resolves after the first list; waits while the store is unreachable, and rejects with `aborted` if it is closed before. */
   readonly ready: Promise<void>;
   readonly #ports: MirrorPorts;
   readonly #map = new KeyMap();
@@ -69,6 +54,7 @@ class StoreMirror implements Mirror {
     this.ready.catch(() => {});
   }
 
+  /** Highest revision of any prefix; decreases only if the store was emptied or restored. */
   get revision(): number {
     return this.#revision;
   }
@@ -78,6 +64,7 @@ class StoreMirror implements Mirror {
     return this.#followers.every((follower) => follower.live) ? 'live' : 'stale';
   }
 
+  /** Returns the oldest of the watches' last responses, as monotonic time; -Infinity before the first list. */
   lastContactAt(): number {
     if (!this.#listed) return Number.NEGATIVE_INFINITY;
     return Math.min(...this.#followers.map((follower) => follower.contactAt));
@@ -87,10 +74,12 @@ class StoreMirror implements Mirror {
     return this.#map.get(key);
   }
 
+  /** Iterates over a prefix in the order of the keys. Do not keep the iterator over an await. */
   entries(prefix: string): Iterable<KeyValue> {
     return this.#map.below(prefix);
   }
 
+  /** Calls `handler` after each change of the map, including the first list (`relisted`), and with no changes at a new state. */
   onChange(handler: (change: ChangeSet) => void): { cancel(): void } {
     // A separate function, so that a handler registered twice runs twice.
     const own = (change: ChangeSet): void => handler(change);
@@ -112,19 +101,20 @@ class StoreMirror implements Mirror {
     });
     this.#revision = revision;
     this.#listed = true;
-    this.#followers = prefixes.map((prefix, own) =>
-      followPrefix(store, prefix, revision, this.#map, {
-        ...this.#ports,
-        isProof: prefix === this.#ports.proof,
-        onChange: (change, rewound) => {
-          this.#revision = rewound ? change.revision : Math.max(this.#revision, change.revision);
-          if (change.changes.length > 0) this.#tell(change);
-        },
-        onState: () => this.#tell({ revision: this.#revision, relisted: false, changes: [] }),
-        onRestored: () => {
-          for (const [at, follower] of this.#followers.entries()) if (at !== own) follower.onHistoryChange();
-        },
-      }),
+    this.#followers = prefixes.map(
+      (prefix, own) =>
+        new Follower(store, prefix, revision, this.#map, {
+          ...this.#ports,
+          isProof: prefix === this.#ports.proof,
+          onChange: (change, rewound) => {
+            this.#revision = rewound ? change.revision : Math.max(this.#revision, change.revision);
+            if (change.changes.length > 0) this.#tell(change);
+          },
+          onState: () => this.#tell({ revision: this.#revision, relisted: false, changes: [] }),
+          onRestored: () => {
+            for (const [at, follower] of this.#followers.entries()) if (at !== own) follower.onHistoryChange();
+          },
+        }),
     );
     this.#tell({ revision, relisted: true, changes });
   }

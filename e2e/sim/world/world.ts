@@ -1,7 +1,7 @@
 // The simulated cluster: simulated machines and store, with the real controllers and agents. Programs that end are restarted after a while.
 // Guarantees: everything depends only on the seed. Keys and certificates are random, but nothing recorded depends on their bytes.
 import { configOf } from '#agent/testing/testbed.ts';
-import { type Agent, createAgent } from '#agent/loops/agent.ts';
+import { Agent } from '#agent/loops/agent.ts';
 import { Gate, Life } from '#agent/testing/simulated/gate.ts';
 import { SimulatedFiles } from '#agent/testing/simulated/files.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
@@ -177,7 +177,7 @@ export class World {
     const ports = host.ports({ clusterId, nodeId: node.id, dataDir: config.data_dir });
     const { life } = ports;
     const clock = mortalClock(this.clock, life, node.skew);
-    const agent = createAgent(
+    const agent = new Agent(
       {
         ...ports,
         store: mortalStore(node.client, life),

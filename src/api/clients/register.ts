@@ -8,7 +8,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { holdLease } from '#store/lease.ts';
+import { LeaseHolder } from '#store/lease.ts';
 
 export interface ClientOptions extends ClusterPorts, Pick<ClientCertificate, 'user'> {
   /** Default: `operator`. */
@@ -43,7 +43,7 @@ export async function registerClient(options: ClientOptions): Promise<ClientIden
         reject(thrown);
         clock.after(retryMs, () => holder.current() === lease && onHeld(lease));
       });
-  const holder = holdLease(store, { ...options, ttlS, onHeld });
+  const holder = new LeaseHolder(store, { ...options, ttlS, onHeld });
   const close = () => holder.close({ revoke: true });
   try {
     await listed;

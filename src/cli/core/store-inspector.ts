@@ -7,8 +7,8 @@ import type { StoreOptions } from '#store/options.ts';
 export function storeInspector(clusterId: string, connection: StoreOptions): StoreInspector {
   const withAccess = async <T>(read: (access: StoreAccess) => Promise<T>): Promise<T> => {
     // Loaded on demand, because the etcd client is most of ctl's code.
-    const { openStoreAccess } = await import('#store/etcd/access.ts');
-    const access = openStoreAccess(clusterId, connection);
+    const { StoreAccess } = await import('#store/etcd/access.ts');
+    const access = new StoreAccess(clusterId, connection);
     try {
       return await read(access);
     } finally {

@@ -12,7 +12,7 @@ import * as wire from '#chainfire/wire/etcd.ts';
 import type { Store } from '#platform/ports.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { clientsOf } from '#plan/access/access-roles.ts';
-import { openStoreAccess } from '#store/etcd/access.ts';
+import { StoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { runHere, untilAnswered } from '#cli/testing/run.ts';
 
@@ -197,7 +197,7 @@ test('an imported or copied store keeps the permissions of its users: read-only 
   assert.ok(source && imported && copied);
   const root = certificates.write('root', { kind: 'controller' });
   const reader = certificates.write('reader', { kind: 'operator', name: 'colleague' });
-  const access = openStoreAccess('demo', { endpoints: source.endpoints, ...root });
+  const access = new StoreAccess('demo', { endpoints: source.endpoints, ...root });
   t.after(async () => {
     access.close();
     await Promise.all([source, imported, copied].map((server) => server.stop()));
@@ -242,7 +242,7 @@ test('an imported or copied store keeps the permissions of its users: read-only 
   for (const server of [source, imported, copied]) {
     assert.deepEqual(await tryAs(server, reader), ['done', 'store_denied']);
     assert.deepEqual(await tryAs(server, root), ['done', 'done']);
-    const there = openStoreAccess('demo', { endpoints: server.endpoints, ...root });
+    const there = new StoreAccess('demo', { endpoints: server.endpoints, ...root });
     assert.deepEqual(await there.save(), before);
     there.close();
   }

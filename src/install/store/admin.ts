@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
+import { StoreAccess } from '#store/etcd/access.ts';
 import { checkClusterFormat } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { saveCredentials } from './client-config.ts';
@@ -58,7 +58,7 @@ export async function asAdministrator<T, C extends InstallContext>(
     return act(common);
   }
   const admin = context.over(connection);
-  const access = openStoreAccess(context.clusterId, connection);
+  const access = new StoreAccess(context.clusterId, connection);
   try {
     // The permissions of another format would look like excess ones.
     await checkClusterFormat(admin.store, context.clusterId);
@@ -101,7 +101,7 @@ async function administering(context: Reach, { storeCa, members, foreignCa }: Ad
     ...(passwordFile !== undefined && { passwordFile }),
   };
   for (const candidate of [minted, configured]) {
-    const access = openStoreAccess(context.clusterId, candidate);
+    const access = new StoreAccess(context.clusterId, candidate);
     try {
       await access.plan([]);
       return candidate;

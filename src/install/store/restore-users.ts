@@ -3,14 +3,14 @@
 // out.
 import { asPhotonError } from '#model/core/errors.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
-import { openStoreAccess, type StoreAccess } from '#store/etcd/access.ts';
+import { StoreAccess } from '#store/etcd/access.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import type { StoreOptions } from '#store/options.ts';
 
 /** Runs `act` on the store's users; 'denied' if the client may access all keys, but not the users. */
 async function withAccess<T>(connection: StoreOptions, act: (access: StoreAccess) => Promise<T>): Promise<T | 'denied'> {
   // No call here depends on the cluster id.
-  const access = openStoreAccess('', connection);
+  const access = new StoreAccess('', connection);
   try {
     return await act(access);
   } catch (thrown) {

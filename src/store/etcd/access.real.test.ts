@@ -7,7 +7,7 @@ import type { Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { clientsOf, type NodeClient, type StoreClient } from '#plan/access/access-roles.ts';
-import { openStoreAccess, type StoreAccess } from './access.ts';
+import { StoreAccess } from './access.ts';
 import { openEtcd } from './client.ts';
 
 describe('permissions in etcd', () => {
@@ -22,7 +22,7 @@ describe('permissions in etcd', () => {
   };
   before(async () => {
     etcd = await startEtcd({ tls: certificates.tls() });
-    access = openStoreAccess('demo', { endpoints: etcd.endpoints, ...certificates.write('controller', { kind: 'controller' }) });
+    access = new StoreAccess('demo', { endpoints: etcd.endpoints, ...certificates.write('controller', { kind: 'controller' }) });
   });
   after(async () => {
     for (const one of [access, ...open]) await one.close();

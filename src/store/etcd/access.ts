@@ -34,42 +34,15 @@ import { rangeRequest } from './convert.ts';
 import { readStatus } from './status.ts';
 import type { StoreOptions } from '#store/options.ts';
 
-/** The users and permissions of one cluster in its store. Calls reject with the `store_*` errors. */
-export interface StoreAccess {
-  /** Checks whether etcd's authentication is on. Needs no permission. */
-  isOn(): Promise<boolean>;
-  /** Returns the steps that give these clients their permissions, and take them from all other nodes. */
-  plan(clients: readonly StoreClient[]): Promise<StoreUserStep[]>;
-  apply(steps: readonly StoreUserStep[]): Promise<void>;
-  /** Turns authentication on. Creates the user `root` without a password if it does not exist. */
-  turnOn(): Promise<void>;
-  /** Reads all users and roles, without passwords; undefined while authentication is off. */
-  save(): Promise<SavedUsers | undefined>;
-  /** Creates the missing users, roles and permissions. */
-  restore(saved: SavedUsers): Promise<void>;
-  /** Gives one client its permissions. */
-  grant(client: StoreClient): Promise<void>;
-  /** Takes all permissions from one client. Its open watches continue until its connection ends. */
-  revoke(client: StoreClient): Promise<void>;
-  /** Lists the users with access. If this client may not list them, only `self`, its own user. */
-  people(self: string): Promise<StorePerson[]>;
-  /** Returns the number of etcd members, and the version and the space of the answering member. */
-  members(): Promise<StoreFacts & StoreSpace & { count: number }>;
-  /** Asks each member with a vote whether it has a leader. */
-  voters(): Promise<Voter[]>;
-  close(): void;
-}
-
-/** Uses a connection of its own. Throws `invalid_config` for unreadable credentials. */
-export function openStoreAccess(clusterId: string, options: StoreOptions): StoreAccess {
-  return new EtcdAccess(clusterId, options);
-}
-
 const callMs = { attemptMs: 5_000, totalMs: 10_000 };
 /** Parallel reads. */
 const readsAtOnce = 16;
 
-class EtcdAccess implements StoreAccess {
+/**
+ * Manages the users and permissions of one cluster in its store, on a connection of its own. Throws `invalid_config` for unreadable
+ * credentials; calls reject with the `store_*` errors.
+ */
+export class StoreAccess {
   readonly #clusterId: string;
   readonly #connection: EtcdConnection;
   readonly #options: StoreOptions;
@@ -80,6 +53,7 @@ class EtcdAccess implements StoreAccess {
     this.#connection = new EtcdConnection(options);
   }
 
+  /** Checks whether etcd's authentication is on. Needs no permission. */
   isOn(): Promise<boolean> {
     // Log in as an impossible user: etcd 3.4 has no other request that needs no permission.
     return this.#call('check whether authentication is on', '', async ({ auth }, limit) => {
@@ -93,6 +67,7 @@ class EtcdAccess implements StoreAccess {
     });
   }
 
+  /** Returns the steps that give these clients their permissions, and take them from all other nodes. */
   async plan(clients: readonly StoreClient[]): Promise<StoreUserStep[]> {
     const found = await this.#read(clients);
     const desired = new Set(clients.map((client) => storeUser(this.#clusterId, client)));
@@ -104,6 +79,7 @@ class EtcdAccess implements StoreAccess {
     for (const step of steps) await this.#apply(step);
   }
 
+  /** Turns authentication on. Creates the user `root` without a password if it does not exist. */
   async turnOn(): Promise<void> {
     for (const step of [
       { step: 'add_role', role: rootRole },
@@ -114,6 +90,7 @@ class EtcdAccess implements StoreAccess {
     await this.#call('turn authentication on', '', ({ auth }, limit) => auth.authEnable(limit));
   }
 
+  /** Reads all users and roles, without passwords; undefined while authentication is off. */
   async save(): Promise<SavedUsers | undefined> {
     if (!(await this.isOn())) return undefined;
     const { users, roles } = await this.#read('all');
@@ -123,20 +100,24 @@ class EtcdAccess implements StoreAccess {
     };
   }
 
+  /** Creates the missing users, roles and permissions. */
   async restore(saved: SavedUsers): Promise<void> {
     await this.apply(stepsToRestore(saved, await this.#read('all')));
   }
 
+  /** Gives one client its permissions. */
   async grant(client: StoreClient): Promise<void> {
     const steps = stepsToGrant(this.#clusterId, [client], await this.#read([client]));
     // Other clients share these roles: only the leader and `store secure` revoke their rights.
     await this.apply(steps.filter(({ step }) => step !== 'revoke_right'));
   }
 
+  /** Takes all permissions from one client. Its open watches continue until its connection ends. */
   async revoke(client: StoreClient): Promise<void> {
     await this.apply(stepsToRevoke(this.#clusterId, [client], await this.#read([])));
   }
 
+  /** Lists the users with access. If this client may not list them, only `self`, its own user. */
   async people(self: string): Promise<StorePerson[]> {
     const names = await this.#call('list users', '', ({ auth }, limit) => auth.userList(limit)).then(
       ({ users }) => users.filter((name) => name.startsWith('operator')),
@@ -149,6 +130,7 @@ class EtcdAccess implements StoreAccess {
     return peopleIn(this.#clusterId, new Map(users));
   }
 
+  /** Returns the number of etcd members, and the version and the space of the answering member. */
   members(): Promise<StoreFacts & StoreSpace & { count: number }> {
     return this.#call('list the members', '', async (client, limit, member) => {
       const [{ members }, { version, errors }] = await Promise.all([
@@ -166,6 +148,7 @@ class EtcdAccess implements StoreAccess {
     });
   }
 
+  /** Asks each member with a vote whether it has a leader. */
   async voters(): Promise<Voter[]> {
     const { members } = await this.#call('list the members', '', ({ cluster }, limit) => cluster.memberList({}, limit));
     const voters = members.filter(({ isLearner }) => !isLearner);

@@ -3,7 +3,7 @@ import { containerEngines } from '#model/nodes/container-engines.ts';
 import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { driverNames } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
-import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#platform/config.ts';
+import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection, section } from '#platform/config.ts';
 import { policySwitches } from '#model/access/policy-switches.ts';
 
 const path = { type: 'string', pattern: '^/', description: 'a path that begins with /' } as const;
@@ -29,10 +29,6 @@ const paths = { type: 'array', maxItems: mostEntries, items: { ...path, maxLengt
 
 function uid(fallback: number) {
   return { type: 'integer', minimum: 1000, maximum: 4_294_967_293, default: fallback } as const;
-}
-
-function section(properties: Record<string, object>, required?: readonly string[]) {
-  return { type: 'object', additionalProperties: false, properties, ...(required ? { required } : { default: {} }) } as const;
 }
 
 /** A Unix socket's path has at most 107 bytes; this leaves room for the part below data_dir. */

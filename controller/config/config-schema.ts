@@ -1,5 +1,5 @@
 // JSON Schema of controller.toml and its flags; config-validator.ts is generated from it.
-import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection } from '#platform/config.ts';
+import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection, section } from '#platform/config.ts';
 
 export const schema = {
   type: 'object',
@@ -35,15 +35,10 @@ export const schema = {
         target: { type: 'string', pattern: '^[a-z0-9]([a-z0-9-]*[a-z0-9])?$', maxLength: 63 },
       },
     },
-    election: {
-      type: 'object',
-      additionalProperties: false,
-      default: {},
-      properties: {
-        // How long the lead stays with a killed controller.
-        lease_s: { type: 'integer', minimum: 2, maximum: 300, default: 15 },
-      },
-    },
+    election: section({
+      // How long the lead stays with a killed controller.
+      lease_s: { type: 'integer', minimum: 2, maximum: 300, default: 15 },
+    }),
     health: healthSection('127.0.0.1:8442'),
     log: logSection,
   },

@@ -28,6 +28,11 @@ const label = {
   description: 'lower-case letters, digits and inner dashes, such as credit-1',
 } as const;
 
+/** Returns the schema of a table with exactly these keys. Without `required`, the table is empty by default. */
+export function section<const P extends Record<string, object>>(properties: P, required?: readonly string[]) {
+  return { type: 'object', additionalProperties: false, properties, ...(required ? { required } : { default: {} }) } as const;
+}
+
 /** `[cluster]`: how to reach the store. */
 export const clusterSection = {
   type: 'object',
@@ -62,15 +67,10 @@ export interface ClusterSection {
 }
 
 /** `[log]`. */
-export const logSection = {
-  type: 'object',
-  additionalProperties: false,
-  default: {},
-  properties: {
-    level: { enum: ['debug', 'info', 'warn', 'error'], default: 'info' },
-    format: { enum: ['json', 'pretty'], default: 'json' },
-  },
-} as const;
+export const logSection = section({
+  level: { enum: ['debug', 'info', 'warn', 'error'], default: 'info' },
+  format: { enum: ['json', 'pretty'], default: 'json' },
+});
 
 /** `[log]` of a configuration file, with its defaults filled in. */
 export interface LogSection {
@@ -86,12 +86,7 @@ export const listenAddress = {
 
 /** `[health]`: the address of /healthz, /readyz and /metrics. */
 export function healthSection(listen: string) {
-  return {
-    type: 'object',
-    additionalProperties: false,
-    default: {},
-    properties: { listen: { ...listenAddress, default: listen } },
-  } as const;
+  return section({ listen: { ...listenAddress, default: listen } });
 }
 
 /** `[health]` of a configuration file. `listen`: `host:port` of /healthz, /readyz and /metrics. */

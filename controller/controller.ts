@@ -278,7 +278,10 @@ export class Controller {
     return needed && images.filter((image) => needed.has(fullReference(image)));
   }
 
-  /** Checks whether `tables` has all records of a store that answers and is trusted. */
+  /**
+   * Checks whether `tables` has all records of a store that answers and is trusted. For decisions outside a pass: the last pass may have
+   * seen another store.
+   */
   knowsCluster(): boolean {
     return this.#mirror.state() === 'live' && this.#trustsStore() && this.#view.isComplete;
   }

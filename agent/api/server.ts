@@ -3,7 +3,7 @@
 // client has its own budget, and one that reads slowly or not at all delays no other. No request ends the agent.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { FastifyInstance } from 'fastify';
-import type { Clock, ClusterStore, Log } from '#platform/ports.ts';
+import type { ClusterPorts } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
 import { repeat } from '#platform/time/periodic.ts';
@@ -16,9 +16,7 @@ import { copiesPath } from '#agent/moves/peer.ts';
 import type { Receiver } from '#agent/moves/receive.ts';
 import type { PassResult } from '#agent/core/part.ts';
 
-export interface AgentApiOptions extends ClusterStore, RouteOptions {
-  clock: Clock;
-  log: Log;
+export interface AgentApiOptions extends Omit<ClusterPorts, 'random'>, RouteOptions {
   listen: string;
   /** The node's certificate. Throws if it has none. */
   credentials: () => Promise<Credentials>;

@@ -3,7 +3,7 @@
 // ended, its last lines are saved before it is reported as gone. An earlier attempt never overwrites a later one. If the output can't be
 // saved within 30 s, the agent logs a warning and the task ends without it.
 import { contain } from '#platform/exceptions.ts';
-import type { Clock, ClusterStore, Guard, Log, Output, Timer } from '#platform/ports.ts';
+import type { Guard, NodePorts, Output, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { driverOf } from '#model/core/drivers.ts';
@@ -14,10 +14,7 @@ import type { Engines } from '#agent/core/engines.ts';
 import { commit } from '#store/commit.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 
-export interface TaskOutputsOptions extends ClusterStore {
-  clock: Clock;
-  log: Log;
-  nodeId: string;
+export interface TaskOutputsOptions extends Omit<NodePorts, 'random'> {
   engines: Engines;
   /** The own session, while the store is trusted. */
   guard: () => Guard | undefined;

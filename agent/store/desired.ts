@@ -12,7 +12,7 @@ import { explain, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { withRunSpec } from '#model/apps/run-specs.ts';
 import { defaultServiceRange } from '#model/network/service-range.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
-import type { Clock, KeyValue, Log } from '#platform/ports.ts';
+import type { KeyValue, NodePorts } from '#platform/ports.ts';
 import { sameJson } from '#model/core/json.ts';
 import { streamAccessOf } from '#plan/grants/host-access.ts';
 import {
@@ -34,17 +34,13 @@ import { CallRulesReader } from './call-rules.ts';
 import { desiredStateText, readDesiredState, readKnownStore, writeDesiredState, writeKnownStore } from './persisted-state.ts';
 import type { StoreReading } from '#agent/core/part.ts';
 
-export interface DesiredStateOptions {
-  clusterId: string;
-  nodeId: string;
+export interface DesiredStateOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'log' | 'nodeId'> {
   /** Environment in the agent's configuration, if it names one. */
   environment: string | undefined;
   /** Drivers that this agent runs. */
   drivers: ReadonlySet<DriverName>;
-  clock: Clock;
   files: StateFiles;
   paths: AgentPaths;
-  log: Log;
   bootId: string;
   /** Whether the node's own certificate is revoked without a replacement. */
   isBarred: () => boolean;

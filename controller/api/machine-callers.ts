@@ -11,7 +11,7 @@ import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
 import { nodeDeleted } from '#plan/certificates/revocation.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
-import type { Clock, Log } from '#platform/ports.ts';
+import type { ClusterPorts, Log } from '#platform/ports.ts';
 import type { ClusterCache } from '#controller/certificates/cluster-cache.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { SpentToken, WrongToken } from '#controller/nodes/join.ts';
@@ -20,10 +20,7 @@ const maxIssuers = 4096;
 
 export type ApiOutcome = 'issued' | 'waiting' | 'unauthenticated' | 'limited' | 'refused' | 'failed';
 
-export interface MachineCallersOptions {
-  clock: Clock;
-  log: Log;
-  clusterId: string;
+export interface MachineCallersOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'> {
   authorities: CaDirectory;
   known: ClusterCache;
   refusals: Refusals;

@@ -1,7 +1,7 @@
 // Applies the store's record of the authorities to this controller: which CA signs, which roots are trusted.
 // Guarantees: an unreadable record is unknown, not absent: it is never overwritten, and the previous CA keeps signing, as this process last
 // read it or as the latest certificate on record shows. Without a record, this controller's CA becomes the cluster's.
-import type { Clock, ClusterStore, KeyValue, Log } from '#platform/ports.ts';
+import type { ClusterPorts, KeyValue } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -11,9 +11,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { firstRecord } from '#pki/ca/authority-record.ts';
 
-export interface AuthorityWatchOptions extends ClusterStore {
-  clock: Clock;
-  log: Log;
+export interface AuthorityWatchOptions extends Omit<ClusterPorts, 'random'> {
   authorities: CaDirectory;
 }
 

@@ -18,7 +18,7 @@ import {
   surplusBackups,
 } from '#plan/install/recovery/backups.ts';
 import { keysInUse } from '#plan/secrets/master-keys.ts';
-import type { Clock, Files, Log, Store } from '#platform/ports.ts';
+import type { ClusterPorts, Files, Log, Store } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { makeDirectory } from '#platform/system/files.ts';
 import { sendClusterBackup } from '#store/secrets/cluster-backups.ts';
@@ -41,11 +41,8 @@ export interface BackupSteps {
   send(file: string, signal: AbortSignal, target: string): Promise<unknown>;
 }
 
-export interface BackupOptions extends BackupSteps {
-  clock: Clock;
+export interface BackupOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'>, BackupSteps {
   files: Pick<Files, 'list' | 'read' | 'write' | 'remove'>;
-  log: Log;
-  clusterId: string;
   /** Returns the basis of a backup; undefined while the store is unreachable or not trusted. */
   basis(): Omit<BackupBasis, 'recipient'> | undefined;
   /** Returns the target; undefined unless this controller leads: several would lock each other out of the repository. */

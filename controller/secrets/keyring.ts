@@ -12,7 +12,7 @@ import { nextStep } from '#model/explain/advice.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { isSealed, type KeyAction, neededKeys, type OwnKeys, planKeys, reportedKeys } from '#plan/secrets/master-keys.ts';
-import type { Clock, ClusterStore, Guard, Log, Timer } from '#platform/ports.ts';
+import type { ClusterPorts, Guard, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { setAgain } from '#store/secrets/cipher.ts';
@@ -21,9 +21,7 @@ import type { VaultKeys } from '#store/secrets/vault.ts';
 import type { ClusterCache } from '#controller/certificates/cluster-cache.ts';
 import { ownCertificates } from '#controller/store/client-certificate.ts';
 
-export interface KeyringOptions extends ClusterStore {
-  clock: Clock;
-  log: Log;
+export interface KeyringOptions extends Omit<ClusterPorts, 'random'> {
   audit: AuditChain;
   authorities: CaDirectory;
   known: ClusterCache;

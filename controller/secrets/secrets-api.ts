@@ -30,7 +30,7 @@ import { loginIn } from '#plan/secrets/logins.ts';
 import { type ImageUser, loginRefusal, routeRefusal } from '#plan/secrets/nodes.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/space.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
-import type { Clock, ClusterLogin, ClusterStore, Log } from '#platform/ports.ts';
+import type { ClusterLogin, ClusterPorts } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { currentLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
@@ -44,9 +44,7 @@ import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 
-export interface SecretsApiOptions extends ClusterStore {
-  clock: Clock;
-  log: Log;
+export interface SecretsApiOptions extends Omit<ClusterPorts, 'random'> {
   audit: AuditChain;
   vault: Vault;
   refusals: Refusals;

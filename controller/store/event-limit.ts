@@ -4,13 +4,11 @@
 // Callers must: apply every change set of a mirror of the cluster, in order, and call `stop`.
 import type { ChangeSet } from '#store/follow.ts';
 import { contain } from '#platform/exceptions.ts';
-import type { Clock, ClusterStore, Guard, Log, Timer } from '#platform/ports.ts';
+import type { ClusterPorts, Guard, Timer } from '#platform/ports.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { commit } from '#store/commit.ts';
 
-export interface EventBoundOptions extends ClusterStore {
-  clock: Clock;
-  log: Log;
+export interface EventBoundOptions extends Omit<ClusterPorts, 'random'> {
   /** Guard of the deletions; undefined while this controller does not lead. */
   fence: () => Guard | undefined;
   most?: number;

@@ -11,7 +11,7 @@ import { planSuspension, suspensionOf } from '#plan/store/suspension.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { SharePart } from '#plan/store/node-share.ts';
-import type { Clock, Guard, Log, Store } from '#platform/ports.ts';
+import type { ClusterPorts, Guard } from '#platform/ports.ts';
 import { commit } from '#store/commit.ts';
 import type { ChangeSet } from '#store/follow.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
@@ -24,10 +24,7 @@ export interface NodeUsers {
   isRefused(nodeId: string): boolean;
 }
 
-export interface NodeSharesOptions {
-  store: Store;
-  clock: Clock;
-  log: Log;
+export interface NodeSharesOptions extends Pick<ClusterPorts, 'clock' | 'log' | 'store'> {
   tables: ClusterTables;
   users: NodeUsers | undefined;
   /** Permissions have changed: start a pass. */

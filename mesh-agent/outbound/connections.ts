@@ -4,7 +4,7 @@
 // was called with mTLS gets a confirmation when it leaves the routes.
 import type { Socket } from 'node:net';
 import { parseCalledName } from '#model/core/address.ts';
-import type { Clock, Log } from '#platform/ports.ts';
+import type { ClusterPorts } from '#platform/ports.ts';
 import type { Transport } from '#plan/network/policies/mtls-policy.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
 import { type Dialled, dial, openTcp } from './dial.ts';
@@ -20,14 +20,11 @@ import { keyOfEndpoint, type Route, type Routing } from './route-table.ts';
 import { Silence } from '#mesh-agent/io/silence.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 
-export interface ConnectionsOptions {
+export interface ConnectionsOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'> {
   service: string;
-  clusterId: string;
   discovery: Discovery;
   identity: () => Identity | undefined;
-  clock: Clock;
   limits: Limits;
-  log: Log;
   metrics: MeshMetrics;
   refusals: Refusals;
 }

@@ -3,7 +3,7 @@
 // request, and verifies against the bundle. Fails with `api_unreachable` (a retry may succeed), `api_denied`, or `identity_revoked` if the
 // node must join again.
 import { X509Certificate } from 'node:crypto';
-import type { Clock, ClusterLogin, SignedCertificate, Signer } from '#platform/ports.ts';
+import type { ClusterLogin, NodePorts, SignedCertificate, Signer } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { type ApiAnswer, callApi, controllerError } from './client.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
@@ -44,16 +44,13 @@ export interface Credentials {
 }
 
 /** The controllers to ask, and the identity of the node that asks. */
-export interface SignerOptions {
+export interface SignerOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId'> {
   /** `https://host:port` of one or more controllers, tried in order. */
   api: string | readonly string[] | (() => readonly string[]);
   /** Called with each controller that answers, and the live controllers that it lists, if any. */
   onAnswer?: (api: string, living: readonly string[]) => void;
   /** Read for each request, as certificates are renewed. Throws if the node has none. */
   credentials: () => Promise<Credentials>;
-  clusterId: string;
-  nodeId: string;
-  clock: Clock;
   /** For the whole exchange with one controller; 15 s by default. */
   timeoutMs?: number;
 }

@@ -3,7 +3,7 @@
 // once per window, with a count of its events; events expire with a few shared leases; nothing is written while nothing happens. Writes are
 // guarded by revision and fence, so that a deposed writer writes none. Times are the writer's.
 // Callers must: use codes from closed tables, as they become keys, and call `close`.
-import type { Clock, ClusterStore, Files, Guard, KeyValue, Log, Timer } from '#platform/ports.ts';
+import type { ClusterPorts, Files, Guard, KeyValue, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -14,9 +14,7 @@ import type { EventNote } from '#plan/core/event.ts';
 import { commit, type Outcome, type WriteGroup } from './commit.ts';
 
 /** The writer of the events, and how long the store keeps them. */
-export interface EventOptions extends ClusterStore {
-  clock: Clock;
-  log: Log;
+export interface EventOptions extends Omit<ClusterPorts, 'random'> {
   /** The program's name, for people. */
   by: string;
   /** The node below whose reports an agent writes its events; absent for controllers. */

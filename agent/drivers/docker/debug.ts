@@ -16,21 +16,17 @@ import { type LocalPolicy, refused } from '#agent/core/policy.ts';
 import { containerName } from '#model/apps/unit-names.ts';
 import type { DebugRequest, TerminalSize } from '#api/debug-protocol.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';
-import type { Clock, ContainerEngine, Log, MayUseImage, Timer, Unit } from '#platform/ports.ts';
+import type { ContainerEngine, MayUseImage, NodePorts, Timer, Unit } from '#platform/ports.ts';
 import type { DebugRun, DebugTarget } from '#agent/core/driver.ts';
 
 /** The node, and the engine that runs its apps. */
-export interface DebugContainersOptions extends EngineSocket {
-  clusterId: string;
-  nodeId: string;
+export interface DebugContainersOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'log' | 'nodeId'>, EngineSocket {
   /** If the person names none. */
   image: string;
   engine: ContainerEngine & { held: HeldStarts; images: Pick<DockerImages, 'localName'> };
   policy: LocalPolicy;
   /** For an image that a person names: the operator of one stack must not get the private image of another. */
   mayUse: MayUseImage;
-  clock: Clock;
-  log: Log;
 }
 
 const answerMs = 120_000;

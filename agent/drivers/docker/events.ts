@@ -3,20 +3,16 @@
 // because a broken stream looks like a quiet one. Pings detect half-open connections, and each stream is replaced after five minutes.
 import type { Readable } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
-import type { Clock, Log, Timer } from '#platform/ports.ts';
+import type { NodePorts, Timer } from '#platform/ports.ts';
 import type Docker from 'dockerode';
 import { socketProxyError, messageOf } from '#agent/drivers/docker/api/errors.ts';
 import { labelNames } from './container-spec.ts';
 
-export interface EventOptions {
+export interface EventOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'log' | 'nodeId'> {
   /** For the stream; must have no idle timeout. */
   stream: Docker;
   /** For pings; must have a short timeout. */
   unary: Docker;
-  clusterId: string;
-  nodeId: string;
-  clock: Clock;
-  log: Log;
   onChange: (instance: string | undefined, containerId: string | undefined) => void;
   /** Called once for each kill for lack of memory, before `onChange`. */
   onOomKill: (containerId: string) => void;

@@ -2,7 +2,7 @@
 // Guarantees: a reader that is slow affects neither the container nor other readers. After a lost connection, and when the container starts
 // again, a follower continues after the last line. If the engine stops at a damaged part of its file, the reader gets a mark and the rest.
 import type Docker from 'dockerode';
-import type { Clock } from '#platform/ports.ts';
+import type { NodePorts } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { containerName } from '#model/apps/unit-names.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
@@ -12,11 +12,7 @@ import { isAttached, labelsOf } from './container-spec.ts';
 import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { openLogs } from './stream.ts';
 
-export interface DockerLogsOptions extends EngineSocket {
-  clusterId: string;
-  nodeId: string;
-  clock: Clock;
-}
+export type DockerLogsOptions = Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId'> & EngineSocket;
 
 /** Pause before the engine is asked again whether the container exists, and has new output. */
 const againMs = 500;

@@ -7,7 +7,7 @@ import { type JournalSource, outputOfJournal } from '#agent/processes/journal.ts
 import { readOrEmpty } from '#agent/processes/cgroups.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
-import type { Clock, Engine, Timer, Unit, UnitSpec } from '#platform/ports.ts';
+import type { Engine, NodePorts, Timer, Unit, UnitSpec } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { isAlive, type KernelProcess, kernelProcess } from '#platform/system/procfs.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
@@ -15,12 +15,9 @@ import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { checkCanListen } from './engine.ts';
 
-interface Options {
-  clusterId: string;
-  nodeId: string;
+interface Options extends Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId'> {
   dataDir: string;
   files: StateFiles;
-  clock: Clock;
   /** Default: that of this machine. */
   systemd?: Systemd;
 }

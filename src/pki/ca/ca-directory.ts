@@ -4,7 +4,7 @@
 // Callers must: call `apply` with every new version of the record `mtls/ca`, but not with an unreadable one, and call `close` at the end.
 import type { Authority } from './issue.ts';
 import { join } from 'node:path';
-import type { Clock, Log, Timer } from '#platform/ports.ts';
+import type { ClusterPorts, Timer } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
@@ -40,11 +40,8 @@ export interface CaDirectory {
 }
 
 /** `caDir` has one subdirectory for each generation. */
-export interface CaDirectoryOptions {
+export interface CaDirectoryOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'> {
   caDir: string;
-  clusterId: string;
-  clock: Clock;
-  log: Log;
   /** Decrypts the keys. */
   passphrase?: string | undefined;
 }

@@ -26,13 +26,11 @@ import {
   type SourceRecords,
 } from '#plan/access/credentials.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
-import type { Clock, ClusterStore, Random } from '#platform/ports.ts';
+import type { ClusterPorts } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { Write } from '#store/commit.ts';
 
-export interface CredentialsOptions extends ClusterStore {
-  clock: Clock;
-  random: Random;
+export interface CredentialsOptions extends Omit<ClusterPorts, 'log'> {
   audit: AuditChain;
 }
 

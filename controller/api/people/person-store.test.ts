@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { clusterPrefix, deployerPrefix, idFields, keyOf, reportsPrefix, secretsPrefix } from '#model/core/keys.ts';
-import { type Kind, type KindInfo, kinds } from '#model/core/kinds.ts';
+import { type Kind, kinds } from '#model/core/kinds.ts';
 import { explain } from '#model/explain/reasons.ts';
 import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/store/change.ts';
@@ -135,7 +135,7 @@ test('a role for the cluster reads and writes exactly its kinds', async (t) => {
   for (const kind of Object.keys(kinds) as Kind[]) {
     const path = key(kind, ...idFields(kind).map(() => 'x'));
     // Only this prefix is filtered for a role for the cluster.
-    assert.equal((kinds[kind] as KindInfo).root === 'secrets', 'toRead' in recordRules[kind] || readers[kind] === 'none', kind);
+    assert.equal(kinds[kind].root === 'secrets', 'toRead' in recordRules[kind] || readers[kind] === 'none', kind);
     if (!(await root.store.get(path)).kv) await putAs(root, path, {});
     for (const role of personRoles) {
       const { store } = as({ role });

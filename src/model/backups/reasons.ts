@@ -16,7 +16,7 @@ const overdue = (noun: string, command: string) =>
   row(
     { slot: 'text', due: 'text', problem: 'text?' },
     ({ due, problem, slot }) => `the ${noun} of ${slot} is due since ${due}${problem === undefined ? '' : `: ${problem}`}`,
-    (_, { slot }) => `to start it now, or to see why it does not: photoncloud-ctl backup ${command} ${slot}`,
+    (_, { slot }) => `to start it now, or to see why it does not: ${command} ${slot}`,
   );
 
 /** `volumes`: the new ones, if the data in use stays. */
@@ -83,14 +83,14 @@ export const backupReasons = {
     'start a backup or a verification of',
     (slot) => `fix that; to see the last backups: photoncloud-ctl backup list ${slot}`,
   ),
-  data_backup_overdue: overdue('backup', 'run'),
+  data_backup_overdue: overdue('backup', 'photoncloud-ctl backup run'),
   data_backup_failed: failed('back up', (slot) => `fix that; the controller retries, or run photoncloud-ctl backup run ${slot}`),
   data_backup_warning: row(
     { slot: 'text', problem: 'text' },
     ({ problem, slot }) => `saved a backup of ${slot}, but ${problem}`,
     (_, { slot }) => `fix that, then run photoncloud-ctl backup run ${slot}`,
   ),
-  data_verify_overdue: overdue('verification', 'verify'),
+  data_verify_overdue: overdue('verification', 'photoncloud-ctl backup verify'),
   data_verify_failed: failed(
     'verify the backup of',
     (slot) =>

@@ -53,7 +53,7 @@ export const distrustReasons = {
     { format: 'number', supported: 'number', program: 'text?' },
     ({ format, supported, program = 'this program' }) =>
       `the cluster has format ${format}, but ${program} supports only format ${supported}`,
-    (_, { format = 0, program = 'this program', supported = 0 }) =>
+    (_, { format, program = 'this program', supported }) =>
       format < supported ? adviceOnOlderFormat(format) : `upgrade ${program}: until then it changes nothing`,
     'critical',
   ),

@@ -94,7 +94,7 @@ export function refuseOtherReboot(tables: ClusterTables, named: readonly { node_
   const other = [...open, ...rebooting].find(({ node_id: id }) => !named.some((one) => one.node_id === id))?.node_id;
   if (other === undefined) return;
   throw new PhotonError('conflict', `the reboot of node/${other} has not ended`, {
-    next: `Name that node too, or cancel its reboot: photoncloud-ctl node ${open.length > 0 ? 'reboot --cancel' : `uncordon ${other}`}`,
+    next: `Name that node too, or cancel its reboot: ${open.length > 0 ? 'photoncloud-ctl node reboot --cancel' : `photoncloud-ctl node uncordon ${other}`}`,
   });
 }
 

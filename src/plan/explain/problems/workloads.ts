@@ -57,7 +57,7 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
 export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   return validRecordsOf(all, 'reboot').flatMap((run) => {
     const failure = rebootFailure(run, nowMs);
-    return failure ? clusterProblemOf(`node/${failure.details?.['node']}`, { ...failure, since: run.since }) : [];
+    return failure ? clusterProblemOf(`node/${String(failure.details?.['node'])}`, { ...failure, since: run.since }) : [];
   });
 }
 

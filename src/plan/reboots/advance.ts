@@ -21,12 +21,21 @@ export function advanceRollingReboot(context: PlanContext): void {
   const { nowMs, tables } = context.snapshot;
   const entry = tables.reboot;
   const step = entry?.record.steps[entry.record.done];
-  if (!entry || !step || entry.record.outcome !== undefined) return;
+  if (!entry || !step) return;
   const { key, record: run } = entry;
   const deadlineMs = (parseTimestamp(run.since) ?? 0) + 1000 * run.timeout_s;
-  context.blocked.push({ key, ...explainTurn(run), ...(deadlineMs > nowMs && { retryAt: deadlineMs }) });
+  if (run.outcome === undefined) context.blocked.push({ key, ...explainTurn(run), ...(deadlineMs > nowMs && { retryAt: deadlineMs }) });
   const stored = tables.nodes.get(step.node_id);
   if (context.actions.some((action) => action.key === stored?.key)) return;
+  if (run.outcome !== undefined) {
+    // A run that has stopped leaves its order, which the agent would carry out when it returns.
+    if (run.cancelled && stored && rebootOf(stored.record, step) && isRebooting(stored.record))
+      planAction(context, 'reboot_advance', key, `${step.node_id}: ${cancelled.text}`, [
+        replace(entry, run),
+        replace(stored, withoutReboot(stored.record)),
+      ]);
+    return;
+  }
   const now = timestamp(nowMs);
   const progress = progressOf(context, run, step, stored?.record);
   // The operator's command has ended at the timeout, and has said that no further machine reboots.

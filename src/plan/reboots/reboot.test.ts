@@ -212,3 +212,15 @@ test('a refusal of the agent, a cancellation and an uncordon restore the intent,
     assert.equal(problemsOf(cluster).length, problems);
   }
 });
+
+test('a cancellation after a timeout withdraws the order', () => {
+  const cluster = clusterOf();
+  const run = start(cluster, 'ab');
+  confirmQuorum(cluster);
+  cluster.pass(600);
+  cluster.settle();
+  assert.deepEqual([run().outcome, phases(cluster)], ['timed_out', 'ordered -']);
+  cluster.put('reboot', { ...run(), cancelled: true });
+  cluster.settle();
+  assert.deepEqual([phases(cluster), cluster.node('a')?.intent], ['- -', undefined]);
+});

@@ -204,6 +204,12 @@ for (const step of ['dump', 'load'])
     assert.deepEqual(await readRecords(context, 'service'), [before]);
   });
 
+test('the upgrade of a stopped server is refused', async () => {
+  const context = await start();
+  await putAs(context, keyOf('demo', 'service', server), { ...(await read(context, server)), stopped: true });
+  await assertRefused(context, () => ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' }), /it is stopped/);
+});
+
 test('after an upgrade, db create does not start a deleted server on its outdated volume', async () => {
   const context = await start();
   await upgrade(context);

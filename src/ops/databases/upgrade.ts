@@ -1,5 +1,6 @@
 // Requests the upgrade of a database server to another version.
 // Guarantees: the user writes the jobs, so the roles, grants and quotas of the user decide what they may run and mount.
+import { editCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
@@ -45,7 +46,7 @@ export async function startDatabaseUpgrade(
 }
 
 async function writeUpgradeJobs(context: OpContext, from: Server, image: string, id: string): Promise<void> {
-  const { name, run } = from.service;
+  const { name, run, stack, stopped } = from.service;
   const refusal = (why: string): PhotonError =>
     new PhotonError('invalid_argument', `could not upgrade from ${from.image} to ${image}: ${why}`, { where: `service/${name}` });
   const to = serverOf({ ...from.service, run: { ...run, image } });
@@ -53,6 +54,8 @@ async function writeUpgradeJobs(context: OpContext, from: Server, image: string,
   if (to.engine !== from.engine) throw refusal('they are different programs');
   const difference = to.version.map((part, at) => part - (from.version[at] ?? part)).find((one) => one !== 0) ?? 0;
   if (difference < 0) throw refusal('an older version cannot load the data of a newer one');
+  const start = stack === undefined ? editCommand('service', name) : `photoncloud-ctl stack start ${stack}`;
+  if (stopped) throw refusal(`it is stopped. Start it first: ${start}`);
   const node = (await volumeOf(context, name))?.node_id;
   const upgrade = node === undefined ? undefined : planDatabaseUpgrade(from, to, { id, node });
   if (!upgrade) throw refusal('it has no data in a volume of a node');

@@ -94,7 +94,8 @@ for (const [why, { before, later }] of Object.entries(failures))
     before(cluster);
     cluster.settle();
     later?.(cluster);
-    for (const action of cluster.plan().actions) cluster.apply(action);
+    planOnce(cluster);
+    planOnce(cluster);
     cluster.asleep.clear();
     cluster.becomesReady = () => true;
     cluster.settle();
@@ -117,6 +118,108 @@ test('a new leader keeps the new version although it fails, because it may have 
   cluster.settle();
   assert.match(changeIn(cluster).problem ?? '', /its data is upgraded to postgres:18, but it is not ready.* The volume main-data/);
   assert.equal(serviceIn(cluster, 'main').run?.image, 'postgres:18');
+});
+
+/** Returns a cluster whose upgrade runs its dump, and the record that the server had before. */
+function whileDumping(): { cluster: ModelCluster; previous: Service } {
+  const cluster = clusterWithServer();
+  const previous = serviceIn(cluster, 'main');
+  requestUpgrade(cluster);
+  cluster.endsWith = () => undefined;
+  cluster.settle();
+  return { cluster, previous };
+}
+
+test('if the previous record is applied during the dump, the jobs are deleted, and the server starts only after their instances', () => {
+  const { cluster, previous } = whileDumping();
+  cluster.asleep.add('a');
+  cluster.put('service', previous);
+  cluster.settle();
+  assert.deepEqual([cluster.instances('main-dump-abcdef').length, cluster.instances('main')], [1, []]);
+  cluster.asleep.clear();
+  cluster.settle();
+  assert.deepEqual([changeIn(cluster).outcome, cluster.tables.services.size, cluster.tables.jobRuns.size], ['failed', 1, 0]);
+  assert.equal(cluster.instances('main')[0]?.state, 'ready');
+});
+
+test('if the previous record is applied just before the dump starts, the server does not start with it', () => {
+  const cluster = clusterWithServer();
+  const previous = serviceIn(cluster, 'main');
+  requestUpgrade(cluster);
+  while (changeIn(cluster).phase !== 'loading') {
+    cluster.runAgents();
+    planOnce(cluster);
+  }
+  cluster.put('service', previous);
+  planOnce(cluster);
+  assert.deepEqual(cluster.instances('main'), []);
+});
+
+test('a rollback during the dump fails the upgrade, and the server has its previous record', () => {
+  const { cluster, previous } = whileDumping();
+  cluster.put('service', { ...serviceIn(cluster, 'main'), run: previous.run ?? assert.fail() });
+  cluster.endsWith = () => 0;
+  cluster.settle();
+  assert.match(changeIn(cluster).problem ?? '', /its image or its volume was changed meanwhile/);
+  assert.deepEqual([changeIn(cluster).upgrade, serviceIn(cluster, 'main')], [{ image: 'postgres:18' }, previous]);
+});
+
+/** Returns a cluster whose new version has an instance that is not ready yet. Its rollout needs a minute more than that. */
+function whileStarting(): { cluster: ModelCluster; previous: Service } {
+  const cluster = clusterWithServer();
+  const previous = { ...serviceIn(cluster, 'main'), update: { min_ready_s: 60 } };
+  cluster.put('service', previous);
+  requestUpgrade(cluster);
+  cluster.becomesReady = ({ job }) => !!job;
+  cluster.settle();
+  return { cluster, previous };
+}
+
+function becomeReady(cluster: ModelCluster): void {
+  cluster.becomesReady = () => true;
+  cluster.runAgents();
+}
+
+function planOnce(cluster: ModelCluster): void {
+  for (const action of cluster.plan().actions) cluster.apply(action);
+}
+
+const deleteRun = (cluster: ModelCluster): void =>
+  cluster.delete([...(cluster.tables.jobRuns.get('main-dump-abcdef')?.values() ?? [])][0]?.key ?? assert.fail());
+
+const afterWrites: Record<string, ((cluster: ModelCluster) => void)[]> = {
+  'it is ready and the upgrade is cancelled': [becomeReady, cancel],
+  'it is ready just after a cancellation': [cancel, planOnce, becomeReady],
+  'it is ready and then crashes': [becomeReady, planOnce, crash, planOnce],
+  'it is ready and a run is deleted': [becomeReady, deleteRun],
+  'its node is lost and the upgrade is cancelled': [(cluster) => cluster.die('a'), cancel],
+};
+
+for (const [when, steps] of Object.entries(afterWrites))
+  test(`the new version may have taken writes, and stays, if ${when}`, () => {
+    const { cluster } = whileStarting();
+    for (const step of steps) step(cluster);
+    cluster.settle();
+    assert.deepEqual([serviceIn(cluster, 'main').run?.image, changeIn(cluster).upgrade?.previous_volume], ['postgres:18', 'main-data']);
+    assert.doesNotMatch(changeIn(cluster).problem ?? '', /could not upgrade/);
+  });
+
+test('a rollback after the new version was ready fails the upgrade', () => {
+  const { cluster, previous } = whileStarting();
+  becomeReady(cluster);
+  planOnce(cluster);
+  cluster.put('service', previous);
+  cluster.settle();
+  assert.match(changeIn(cluster).problem ?? '', /its data is upgraded to postgres:18, but its image was changed to postgres:17/);
+});
+
+test('an upgrade does not start a server that a user has stopped', () => {
+  const cluster = clusterWithServer();
+  requestUpgrade(cluster);
+  const stopped = { ...serviceIn(cluster, 'main'), stopped: true };
+  cluster.put('service', stopped);
+  cluster.settle();
+  assert.deepEqual([changeIn(cluster).outcome, serviceIn(cluster, 'main'), cluster.tables.services.size], ['failed', stopped, 1]);
 });
 
 test('a request without the jobs that its writer may write, or for another stack, changes no server', () => {
@@ -194,6 +297,18 @@ test('a failed rollout or a cancellation ends a rotation while the server accept
     cluster.settle();
     assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['2 3', 'failed']);
   }
+});
+
+test('if an app is written with the previous URL, the rotation fails while the server accepts both passwords', () => {
+  const cluster = clusterWithApps([serviceOf('web')]);
+  const [record, previous] = [serviceIn(cluster, 'web'), cluster.instances('web')[0]?.instance_id];
+  cluster.becomesReady = ({ instance_id: id, service }) => service !== 'web' || id === previous;
+  requestRotation(cluster);
+  cluster.settle();
+  cluster.put('service', record);
+  cluster.becomesReady = () => true;
+  cluster.settle();
+  assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['2 3', 'failed']);
 });
 
 test('the controller renews a grant only for a version that the grant names, and rotates no database that the server lacks', () => {

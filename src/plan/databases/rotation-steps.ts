@@ -72,9 +72,15 @@ export function nextOfRotation(context: PlanContext, change: DatabaseChange, rot
   const { state, text } = progressOfTurn(turn, rotation.written_at);
   if (state === 'failed') return fail(text);
   if (state === 'waiting') return waiting(turn.change, `${title}: ${text}`);
+  const behind = phase === 'switching' && consumers.find(({ record }) => !isOneOff(record) && !hasVersion(turn, record));
+  if (behind) return fail(`${behind.record.name} was written with another version of ${secretTitle(secret)} meanwhile`);
   const next = rotationPhases[rotationPhases.indexOf(phase) + 1];
   const done = rotation.done + (next ? 0 : 1);
   return { change: { ...change, phase: next ?? 'adding', rotation: { databases: rotation.databases, done } } };
+}
+
+function hasVersion({ secret, version }: Turn, service: Service): boolean {
+  return secretsOf(service).every((used) => secretKey(used) !== secretKey(secret) || used.version === version);
 }
 
 /** A transaction is limited, and each service may have a grant. */

@@ -2,7 +2,7 @@
 // Guarantees: the server has stopped before the dump, so no acknowledged write is lost. If a job fails, the server returns to the previous
 // image and volume. It never returns once the new version may have been ready.
 import type { Entry } from '#model/store/entry.ts';
-import type { DatabaseChange, JobRun, Service } from '#model/core/generated.ts';
+import type { DatabaseChange, JobRun, Run, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
@@ -12,7 +12,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { type Server, serverOf } from './records.ts';
-import { marker } from '#model/databases/marker.ts';
+import { isUpgradeJobName, marker } from '#model/databases/marker.ts';
 import { afterUpgrade, planDatabaseUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
 
 /** An open upgrade with its server. */
@@ -30,9 +30,29 @@ export function nextOfUpgrade(context: PlanContext, at: Upgrading): Step {
   const { change, entry } = at;
   if (change.phase === 'settling') return settle(context, at);
   const begun = upgradeOf(entry.record, recordsIn(context.snapshot.tables.services));
+  if (begun && mayHaveTakenWrites(context, begun)) return finish(context, at, begun, false);
   if (begun) return change.phase === 'returning' ? stopJobs(context, at, begun) : followJobs(context, at, begun);
   if (change.phase === undefined || change.phase === 'stopping') return stopServer(context, at);
-  return ending(change, problemOf(at, `the server no longer waits for its jobs. See: photoncloud-ctl why ${change.service}`));
+  const why = `the server no longer waits for its jobs. See: photoncloud-ctl why ${change.service}`;
+  // The runs of a deleted job are stopped, and the server waits for their instances.
+  return { ...ending(change, problemOf(at, why)), writes: jobsOfUpgrades(context, change).map(remove) };
+}
+
+/** Checks whether a run spec mounts the volume that the upgrade fills. */
+function hasNewVolume(run: Run | undefined, { load }: Upgrade): boolean {
+  return run?.volumes?.some(({ source }) => source === load.run?.volumes?.[0]?.source) ?? false;
+}
+
+/** Checks whether the new version is ready, or may have been ready unseen: on a node that does not report, or before this leader. */
+function mayHaveTakenWrites({ nodes, snapshot }: PlanContext, begun: Upgrade): boolean {
+  const { memory, monotonicMs, nowMs, tables } = snapshot;
+  const { name } = begun.server;
+  const assigned = recordsIn(tables.assignments.get(name)).filter(({ run }) => hasNewVolume(run, begun));
+  const isReady = (id: string): boolean => tables.instances.get(name)?.get(id)?.record.state === 'ready';
+  if (assigned.some(({ instance_id: id, node_id: node }) => isReady(id) || nodes.get(node).health !== 'alive')) return true;
+  const loaded = recordsIn(tables.jobRuns.get(begun.load.name)).find(({ state }) => state === 'succeeded');
+  const wasWatched = monotonicMs - memory.leaderSinceMs >= nowMs - (parseTimestamp(loaded?.ended_at ?? '') ?? 0);
+  return !wasWatched && (loaded !== undefined || assigned.length > 0);
 }
 
 function problemOf({ upgrade }: Upgrading, why: string): string {
@@ -41,9 +61,8 @@ function problemOf({ upgrade }: Upgrading, why: string): string {
 
 /** Returns the jobs of all upgrades of the server, also those of a request that was not completed. */
 export function jobsOfUpgrades({ snapshot }: PlanContext, { service, stack }: DatabaseChange): Entry<Service>[] {
-  const isOwn = new RegExp(`^${service}-(dump|load)-[0-9a-f]+$`);
   const jobs = [...snapshot.tables.services.values()].filter(
-    ({ record }) => record.metadata?.[marker] === 'upgrade' && record.stack === stack && isOwn.test(record.name),
+    ({ record }) => record.metadata?.[marker] === 'upgrade' && record.stack === stack && isUpgradeJobName(record.name, service),
   );
   // A transaction is limited.
   return jobs.sort((a, b) => b.createRevision - a.createRevision || (a.key < b.key ? -1 : 1)).slice(0, 20);
@@ -74,6 +93,7 @@ function stopServer(context: PlanContext, at: Upgrading): Step {
   });
   const planned = plannedOf(context, at);
   if (change.cancelled) return giveUp(cancelled);
+  if (!isStopping && stopped) return giveUp('the server is stopped');
   if (!planned || (isStopping && !stopped)) return giveUp('the server or a job was changed meanwhile');
   if (!isStopping)
     return { ...waiting({ ...change, phase: 'stopping' }, 'stopping the server'), writes: [replace(entry, { ...running, stopped: true })] };
@@ -86,26 +106,24 @@ function stopServer(context: PlanContext, at: Upgrading): Step {
 }
 
 function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
-  const { change, entry } = at;
-  const { memory, monotonicMs, nowMs, tables } = context.snapshot;
+  const { change, entry, server, upgrade } = at;
+  const { tables } = context.snapshot;
   const goBack = (why: string, output: string[] = []): Step =>
     waiting(
       { ...change, phase: 'returning', problem: problemOf(at, why), ...(output.length > 0 && { output }) },
       'returning to the previous version',
     );
-  let loadedMs = 0;
+  if (server.image !== upgrade.image || !hasNewVolume(entry.record.run, begun))
+    return goBack('its image or its volume was changed meanwhile');
   for (const { name } of [begun.dump, begun.load]) {
     const run = lastRun(recordsIn(tables.jobRuns.get(name)));
     const { state, text } = progressOfRun(tables, name, run);
     if (state === 'failed') return goBack(`${name} has failed: ${text}`, run && lastOutputOf(tables, run));
     if (state === 'waiting') return change.cancelled ? goBack(cancelled) : waiting({ ...change, phase: 'loading' }, `${name}: ${text}`);
-    loadedMs = parseTimestamp(run?.ended_at ?? '') ?? 0;
   }
   const { state, text } = progressOfService(context, entry);
   if (state === 'waiting' && !change.cancelled) return waiting({ ...change, phase: 'loading' }, `starting the new version: ${text}`);
-  // Without a leader, the new version may have taken writes for days.
-  const wasWatched = monotonicMs - memory.leaderSinceMs >= nowMs - loadedMs;
-  if (state === 'done' || !wasWatched) return finish(context, at, begun);
+  if (state === 'done') return finish(context, at, begun, false);
   return goBack(state === 'waiting' ? cancelled : `the new version has failed: ${text}`);
 }
 
@@ -127,27 +145,29 @@ function stopJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
   const active = [begun.dump, begun.load]
     .flatMap(({ name }) => [...(jobRuns.get(name)?.values() ?? [])])
     .filter(({ record }) => !hasEnded(record));
-  if (active.length === 0) return finish(context, at, begun);
+  if (active.length === 0) return finish(context, at, begun, true);
   const running = active.filter(({ record }) => record.desired !== 'stopped').slice(0, 20);
   return { change: at.change, writes: running.map((run) => replace(run, { ...run.record, desired: 'stopped' })) };
 }
 
 /** Deletes the jobs, and gives the server its final record. */
-function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, begun: Upgrade): Step {
+function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, begun: Upgrade, hasFailed: boolean): Step {
   const { image, volumes = [] } = begun.dump.run ?? {};
   const [previous = '', next] = volumes.map(({ source }) => source);
-  const hasFailed = change.phase === 'returning';
+  const { output: _output, problem, ...succeeded } = change;
   const back = `The server returns to ${image}, with all its data. To delete the incomplete copy: photoncloud-ctl volume delete ${next}`;
   const result = hasFailed
-    ? { problem: `${change.problem?.slice(0, 600)}. ${back}` }
-    : { upgrade: { ...upgrade, previous_volume: previous } };
+    ? { ...change, problem: `${problem?.slice(0, 600)}. ${back}` }
+    : { ...succeeded, upgrade: { ...upgrade, previous_volume: previous } };
   return {
-    ...waiting({ ...change, ...result, phase: 'settling' }, 'waiting for the server'),
+    ...waiting({ ...result, phase: 'settling' }, 'waiting for the server'),
     writes: [replace(entry, afterUpgrade(begun, hasFailed)), ...jobsOfUpgrades(context, change).map(remove)],
   };
 }
 
-function settle(context: PlanContext, { change, entry, upgrade }: Upgrading): Step {
+function settle(context: PlanContext, { change, entry, server, upgrade }: Upgrading): Step {
+  if (change.problem === undefined && server.image !== upgrade.image)
+    return ending(change, `its data is upgraded to ${upgrade.image}, but its image was changed to ${server.image} meanwhile`);
   const { state, text } = progressOfService(context, entry);
   const isGivenUp = change.cancelled && change.problem === undefined;
   if (state === 'waiting' && !isGivenUp) return waiting(change, `waiting for the server: ${text}`);

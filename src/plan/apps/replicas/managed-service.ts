@@ -14,7 +14,7 @@ import { hasWritableVolumes, mayWrite, tiesOf } from '#plan/volumes/placement.ts
 import { type Adoption, adoptManual, withAdopted } from './adopt.ts';
 import { globalSlots } from './global.ts';
 import type { InstanceSpec } from '#plan/apps/rollouts/spec.ts';
-import { dependencyWait } from '#plan/apps/services/dependencies.ts';
+import { dependencyWait, upgradeWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
 import { exists, type InstanceView, servicePartsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
@@ -130,7 +130,7 @@ export function startsOf(context: PlanContext, target: InstanceSpec, parts: Serv
   const { service, spec } = target;
   return {
     placer: once(() => new Placer(context.fleet(), placementRequestOf(service, spec, { slot: 0 }), stayingNodes(parts))),
-    dependency: once(() => startWait(context, target) ?? dependencyWait(context, service)),
+    dependency: once(() => startWait(context, target) ?? dependencyWait(context, service) ?? upgradeWait(context, service, spec.run)),
   };
 }
 

@@ -1,7 +1,8 @@
 // `after`, `after_started` and `run.join`: the services that must be ready, or have started, before an instance of a service starts.
 // Guarantees: running instances are never affected; a cycle, which can never start, is reported with its services.
 import { dependenciesOf, dependencyFieldOf, type Dependent, desiredOf } from '#model/apps/defaults.ts';
-import type { JobRun } from '#model/core/generated.ts';
+import type { JobRun, Run, Service } from '#model/core/generated.ts';
+import { isUpgradeJobName } from '#model/databases/marker.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
@@ -19,6 +20,24 @@ export function dependencyWait(context: PlanContext, service: Dependent): Explai
   });
   if (waits.length === 0) return undefined;
   return explain('waiting_for_dependency', { services: waits.map(({ name }) => name), problems: waits.map(({ problem }) => problem) });
+}
+
+/** Returns the jobs of an upgrade that use a volume of `run`, or are about to, even deleted ones: each runs a database server of its own. */
+export function upgradeWait({ snapshot: { tables } }: PlanContext, { name, stack }: Service, run: Run): Explained | undefined {
+  if (!run.volumes) return undefined;
+  const sharesVolume = (job: Pick<Service, 'run' | 'stack'> | undefined): boolean =>
+    job?.stack === stack && !!job?.run?.volumes?.some(({ source }) => run.volumes?.some((own) => own.source === source));
+  const isDue = (job: string): boolean =>
+    sharesVolume(tables.services.get(job)?.record) &&
+    [...(tables.jobRuns.get(job)?.values() ?? [])].some(({ record: { state = 'pending' } }) => state === 'pending');
+  const isRunning = (job: string): boolean =>
+    [...(tables.assignments.get(job)?.values() ?? [])].some(
+      ({ record }) => sharesVolume(record) && tables.instances.get(job)?.get(record.instance_id)?.record.state !== 'gone',
+    );
+  const named = [...tables.jobRuns.keys(), ...tables.assignments.keys()].filter((job) => isUpgradeJobName(job, name));
+  const jobs = [...new Set(named)].filter((job) => isDue(job) || isRunning(job)).sort();
+  if (jobs.length === 0) return undefined;
+  return explain('waiting_for_dependency', { services: jobs, problems: jobs.map((job) => `${job}: it uses the same volume`) });
 }
 
 function waitFor(context: PlanContext, name: string, until: 'ready' | 'started'): string | undefined {

@@ -35,7 +35,11 @@ export interface OpenPath {
   stats: Stats;
   /** Whether the path that the service names passes only directories that no workload can change. */
   isFixed: boolean;
+  /** Whether only root and the agent's user can change the directories that this path passes. A container may run as root. */
+  isClosed: boolean;
 }
+
+type Step = Pick<OpenPath, 'real' | 'held' | 'stats'>;
 
 /** O_PATH, which Node.js does not name. */
 const withoutContent = 0o10_000_000;
@@ -48,7 +52,8 @@ export async function withRegularFile<T>(path: string, use: (found: OpenPath) =>
   if (!handle) return undefined;
   try {
     const stats = await handle.stat();
-    return stats.isFile() ? await use({ real: path, held: `/proc/${process.pid}/fd/${handle.fd}`, stats, isFixed: false }) : undefined;
+    const held = `/proc/${process.pid}/fd/${handle.fd}`;
+    return stats.isFile() ? await use({ real: path, held, stats, isFixed: false, isClosed: false }) : undefined;
   } finally {
     await handle.close();
   }
@@ -72,7 +77,7 @@ export async function withHostPath<T>(asked: PathUse, ceiling: Ceiling, use: (fo
 }
 
 async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Promise<OpenPath> {
-  const step = async (path: string, real: string): Promise<Omit<OpenPath, 'isFixed'>> => {
+  const step = async (path: string, real: string): Promise<Step> => {
     const flags = withoutContent | constants.O_NOFOLLOW;
     // Only with O_DIRECTORY does the kernel mount a file system that is mounted on demand.
     const handle = await open(path, flags | constants.O_DIRECTORY).catch(() => open(path, flags));
@@ -108,7 +113,7 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
   }
   await checkMount(at.real);
   if (!isClosed && !at.stats.isDirectory()) await checkOnlyName(asked, at);
-  return { ...at, isFixed };
+  return { ...at, isFixed, isClosed };
 }
 
 /** Creates `held`, one directory on the way to `whole`. The kernel follows no link that has taken its name meanwhile. */
@@ -145,7 +150,7 @@ function directoryOf({ real, stats }: Pick<OpenPath, 'real' | 'stats'>): Directo
 }
 
 /** Throws if a file has a hard link, which another user may have made to a file of root. A container can't: they do not cross mounts. */
-async function checkOnlyName({ field, path }: PathUse, { held, real, stats }: Omit<OpenPath, 'isFixed'>): Promise<void> {
+async function checkOnlyName({ field, path }: PathUse, { held, real, stats }: Step): Promise<void> {
   // A link that was removed after the open no longer counts, but the kernel then marks its name as deleted.
   if (stats.nlink === 1 && (await readlink(held)) === real) return;
   throw new PhotonError(

@@ -27,8 +27,8 @@ export interface ProcessEngineOptions {
   ceiling?: Ceiling;
   /** The users that the agent chooses. Their units get the sandbox of systemd. */
   ownUids?: UidRange;
-  /** Default: checks that its file system is mounted. */
-  checkVolume?: (volume: UnitSpec['volumes'][number]) => Promise<void>;
+  /** Checks the volumes before each start, and returns the spec to start. Default: checks that their file systems are mounted. */
+  checkVolumes?: (spec: UnitSpec) => Promise<UnitSpec>;
   /** Default: binds the port. Fails with `port_taken`. */
   checkPort?: (publish: { addr: string; port: number }) => Promise<void>;
 }
@@ -99,8 +99,8 @@ class ProcessEngine implements Engine {
         });
       for (const port of [spec.publish ?? [], spec.publishExtra ?? []].flat()) await (this.#options.checkPort ?? checkCanListen)(port);
       const secretEnv = await readSecretEnv(spec, this.#files, this.#options.ceiling);
-      for (const volume of spec.volumes) await (this.#options.checkVolume ?? checkVolumeMounted)(volume);
-      await this.#starter.start(await processSpec(spec, this.#options.ownUids), secretEnv);
+      const checked = await (this.#options.checkVolumes ?? checkVolumesMounted)(spec);
+      await this.#starter.start(await processSpec(checked, this.#options.ownUids), secretEnv);
       this.#errors.delete(instance);
     } catch (error) {
       this.#errors.set(instance, asPhotonError(error).explain());
@@ -230,8 +230,9 @@ function refuseUnsupported(spec: UnitSpec): void {
   }
 }
 
-function checkVolumeMounted({ source }: { source: string }): Promise<void> {
-  return checkMounted({ field: 'volumes', path: source });
+async function checkVolumesMounted(spec: UnitSpec): Promise<UnitSpec> {
+  for (const { source } of spec.volumes) await checkMounted({ field: 'volumes', path: source });
+  return spec;
 }
 
 async function processSpec(spec: UnitSpec, ownUids?: UidRange): Promise<ProcessSpec> {

@@ -1,7 +1,18 @@
 // Needs root and wasmer. e2e/machines/wasi.real.test.ts runs jobs on a whole machine, and attacks it.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
 import type { Driver } from '#agent/core/driver.ts';
@@ -15,6 +26,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import type { Engine, UnitSpec } from '#platform/ports.ts';
 import { isAlive } from '#platform/system/procfs.ts';
 import { openWasiDriver } from './driver.ts';
+import { launcherCommand } from './launcher.ts';
 import { digestOf, probe } from './testing/probe.ts';
 
 let dataDir: string;
@@ -128,6 +140,34 @@ test('the copies of a module are only for its user, and are removed with its uni
   await engine.stop(id, 'SIGKILL', 0);
   await engine.remove(id);
   assert.ok(!existsSync(copies));
+});
+
+test('a module uses its directories, but gets no writable one that other users can replace', async (t) => {
+  // All users can write to the directory above `dataDir`.
+  const parent = mkdtempSync('/run/photoncloud-wasi-');
+  t.after(() => rmSync(parent, { recursive: true }));
+  const source = join(parent, 'data');
+  mkdirSync(source);
+  chmodSync(parent, 0o755);
+  chmodSync(source, 0o777);
+  const volumeOf = (readOnly: boolean) => ({ volumes: [{ source, target: '/data', readOnly }] });
+  assert.deepEqual(await run(t, { ...volumeOf(false), args: ['w', '/data/file'] }), [0, 'w /data/file: ok\n']);
+  chmodSync(parent, 0o777);
+  assert.match((await run(t, { ...volumeOf(true), args: ['r', '/data/file'] }))[1], /^written/);
+  await assert.rejects(start(t, volumeOf(false)), /other users can replace .*\/data/);
+});
+
+test('a module does not start if a link has replaced its directory after the check', () => {
+  const source = join(dataDir, 'swapped');
+  symlinkSync('bin', source);
+  const { dev, ino } = statSync(moduleAt(''), { bigint: true });
+  const [perl = '', ...args] = launcherCommand(
+    specOf('node-1', 'task', { args: [], volumes: [{ source, target: '/data', readOnly: true }] }),
+  );
+  const env = { PATH: path, COPIES: join(dataDir, 'copies'), RUNTIME: 'true' };
+  const { status, stderr } = spawnSync(perl, [...args, `${dev}:${ino}`], { env, encoding: 'utf8' });
+  assert.equal(status, 125);
+  assert.match(stderr, /swapped was replaced during the start/);
 });
 
 test('a module does not start without wasmer', async (t) => {

@@ -1,6 +1,7 @@
 // The driver wasi: WebAssembly modules, each run by the machine's wasmer in a process.
 // Guarantees: only wasmer separates a module from the machine, so a fault of wasmer gives it all that a process of its user can do. The
 // copies of its files and variables are only in memory, and are removed with its unit.
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathsOf } from '#agent/config/config.ts';
 import type { Driver, DriverContext } from '#agent/core/driver.ts';
@@ -12,11 +13,11 @@ import { LogFiles } from '#agent/processes/log-file.ts';
 import { createProcessStarter, type LocalStarter } from '#agent/processes/supervisor.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
-import type { Engine, ProcessStarter } from '#platform/ports.ts';
+import type { Engine, ProcessStarter, UnitSpec } from '#platform/ports.ts';
 import { findProgram, runProgram } from '#platform/system/exec.ts';
 import { forModule, launcherCommand } from './launcher.ts';
 import { randomBytes } from 'node:crypto';
-import { withHostPath } from '#agent/grants/host-paths.ts';
+import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import { secretsDirectory } from '#model/secrets/secrets.ts';
 
 /** Opens the driver; undefined unless `wasi.enabled` is true. */
@@ -34,9 +35,10 @@ export function openWasiDriver({ clock, config, files }: DriverContext): Driver 
     files,
     ceiling,
     starter: withWasmer(starter),
-    // A module may have replaced one of its directories with a link.
-    checkVolume: ({ readOnly, source }) =>
-      withHostPath({ kind: readOnly ? 'read' : 'write', path: source, field: 'volumes' }, ceiling, () => Promise.resolve()),
+    checkVolumes: async (spec) => {
+      const inodes = await Promise.all(spec.volumes.map((volume) => checkedInodeOf(volume, ceiling)));
+      return { ...spec, args: [inodes.join(' ')] };
+    },
   });
   return {
     engine: moduleEngine(processes, starter),
@@ -44,6 +46,19 @@ export function openWasiDriver({ clock, config, files }: DriverContext): Driver 
     measure: usageOfProcesses,
     openDebug: () => async (service, instanceId) => (await findProcess(starter, service, instanceId)) && { start: refuseShell },
   };
+}
+
+/** Checks the path of a volume, which a module may have replaced with a link, and returns its `DEVICE:INODE`. Throws as `withHostPath`. */
+function checkedInodeOf({ readOnly, source }: UnitSpec['volumes'][number], ceiling: Ceiling): Promise<string> {
+  return withHostPath({ kind: readOnly ? 'read' : 'write', path: source, field: 'volumes' }, ceiling, async ({ held, isClosed }) => {
+    // wasmer resolves the real path of a directory again for each file.
+    if (!readOnly && !isClosed)
+      throw new PhotonError('process_failed', `volumes: other users can replace ${source}, which the module may write to`, {
+        next: 'Let only root write to the directories above it, or set read_only in run.volumes',
+      });
+    const { dev, ino } = await stat(held, { bigint: true });
+    return `${dev}:${ino}`;
+  });
 }
 
 /** Refuses a shell: it would run programs of the machine, on a node that may allow only modules. */

@@ -13,6 +13,7 @@ const launcher = String.raw`
   sub fail { print STDERR "$_[0]\n"; exit ${moduleFailure} }
   sub quoted { '"' . $_[0] =~ s/[\0-\x1f\x7f"\\]/sprintf('\u%04x', ord $&)/ger . '"' }
   my ($module, $name, $digest, $count) = splice @ARGV, 0, 4;
+  my @inodes = split ' ', pop @ARGV;
   my $private = $ENV{COPIES};
   mkdir $private, 0700 and mkdir "$private/package" and chdir "$private/package" or fail "could not create $private: $!";
 
@@ -27,18 +28,24 @@ const launcher = String.raw`
     '[command.annotations.wasi]', "\nenv = [", join(',', @env), "]\n";
   close $manifest or fail "could not pass the variables to the module: $!";
 
-  my @volumes;
+  my (@volumes, @directories);
   for my $at (1 .. $count) {
     my ($source, $target, $access) = splice @ARGV, 0, 3;
     my $place = "$private/volume-$at";
-    -d $source or fail "could not start the module: $source is not a directory. Name its directory in run.volumes";
+    my $O_PATH = 010000000;
+    sysopen $directories[$at], $source, $O_PATH and -d $directories[$at]
+      or fail "could not start the module: $source is not a directory. Name its directory in run.volumes";
+    # The directories of secrets follow the volumes, and belong to the agent.
+    $at > @inodes or $inodes[$at - 1] eq sprintf '%u:%u', stat _
+      or fail "could not start the module: $source was replaced during the start. Check the apps that can write to its parent";
+    my $held = "/proc/$$/fd/" . fileno $directories[$at];
     # wasmer has no read-only volumes.
     if ($access eq 'read') {
-      system('cp', '-R', '--preserve=timestamps', '--', "$source/.", $place) == 0
+      system('cp', '-R', '--preserve=timestamps', '--', "$held/.", $place) == 0
         and system('find', $place, qw(-type d -exec chmod 500 {} + -o -type f -exec chmod 600 {} +)) == 0
         or fail "could not copy the read-only directory $source into memory. Let the user of the job read all its files";
     } else {
-      symlink $source, $place;
+      symlink $held, $place;
     }
     push @volumes, "--volume=$place:$target";
   }
@@ -60,7 +67,10 @@ const launcher = String.raw`
   exit($? & 127 ? 128 + ($? & 127) : $? >> 8);
 `;
 
-/** Returns the command for a unit whose own command is a module. It needs `RUNTIME`, and in `COPIES` the path of a new directory. */
+/**
+ * Returns the command for a unit whose own command is a module. It needs `RUNTIME`, in `COPIES` the path of a new directory, and one more
+ * argument: the `DEVICE:INODE` of each volume, separated by spaces.
+ */
 export function launcherCommand({ args = [], command: [module = '', ...first] = [], digest = '', secrets, volumes }: UnitSpec): string[] {
   const directories = [
     ...volumes.map(({ readOnly, source, target }) => [normalizePath(source), normalizePath(target), readOnly ? 'read' : 'write']),

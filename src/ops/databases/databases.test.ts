@@ -98,6 +98,19 @@ test('a URL that was prepared in the stack of the app is replaced, and never rea
   assert.match(await show(context, 'shop/database.main.web.url'), /^postgresql:\/\/app_shop_web\.a:[0-9a-f]{48}@main:5432\/app_shop_web$/);
 });
 
+test('a stored login that was not generated gets into no URL', async () => {
+  const context = await start();
+  await apply(context, appOf('web'));
+  const job = jobNameOf({ server, name: 'web' });
+  for (const login of ['evil.example/?app_web.a 00\n', 'app_web.a 00\nother', 'app_web.a x@evil.example:5432/d?host=evil#\n']) {
+    await ops.setSecret(context, { name: 'database.main.app_web.logins', value: btoa(login) });
+    await assert.rejects(ops.startDatabaseRotation(context, { server }), /no generated login/);
+  }
+  await ops.deleteRecords(context, { kind: 'service', ids: ['web', job] });
+  await assert.rejects(apply(context, appOf('web')), { code: 'invalid_argument', message: /no generated login/ });
+  assert.doesNotMatch(await show(context, 'database.main.web.url'), /evil/);
+});
+
 test('invalid requests are refused, and nothing is written', async () => {
   const context = await start('valkey:8');
   const records = () => Promise.all(['service', 'secret', 'policy'].map((kind) => ops.listRecords(context, { kind })));

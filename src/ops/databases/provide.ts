@@ -3,7 +3,7 @@
 // Needs a controller only if a secret is missing.
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
-import { type SecretContent, type SecretId, secretKey } from '#model/secrets/secrets.ts';
+import { type SecretContent, type SecretId, secretKey, secretTitle } from '#model/secrets/secrets.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { ensureRun } from '#ops/jobs/runs.ts';
@@ -15,6 +15,7 @@ import { hasRole } from '#plan/access/person.ts';
 import {
   type Database,
   databasesOn,
+  isLogin,
   jobNameOf,
   databaseJobOf,
   loginsSecretOf,
@@ -48,10 +49,20 @@ export async function hasSecret(context: OpContext, { name, scope }: SecretId): 
 
 export const newPassword = ({ random }: OpContext): string => random.hex(24);
 
-/** Reads the lines of a secret with logins. */
-export async function readLogins(context: SecretsContext, id: SecretId): Promise<string[]> {
+/** Reads the logins of a database. Throws `invalid_argument` for any other line: a deployer of the server's stack can change the secret. */
+export async function readLogins(context: SecretsContext, server: Server, database: Database): Promise<string[]> {
+  const id = loginsSecretOf(server, database);
   const { value } = await withSecrets(context, (secrets) => secrets.read(id));
-  return value.toString().match(/.+\n/g) ?? [];
+  const lines = value.toString().split(/(?<=\n)/);
+  if (lines.every((line) => isLogin(server, database, line))) return lines;
+  throw new PhotonError(
+    'invalid_argument',
+    `could not build the URL of ${sqlNameOf(database)}: its secret has a line that is no generated login`,
+    {
+      where: secretTitle(id),
+      next: 'Find out who changed it with photoncloud-ctl audit list, and restore its previous value',
+    },
+  );
 }
 
 /** The records that the rights of one context write. */
@@ -199,7 +210,7 @@ async function missingSecrets(
   const [logins, url] = [loginsSecretOf(server, database), urlSecretOf(database)];
   const isKnown = await hasSecret(context, logins);
   if (hasJob && isKnown && (await hasSecret(context, url))) return {};
-  const [login = newLogin(server, database, newPassword(context))] = isKnown ? await readLogins(context, logins) : [];
+  const [login = newLogin(server, database, newPassword(context))] = isKnown ? await readLogins(context, server, database) : [];
   return {
     ...(!isKnown && { logins: { ...logins, value: Buffer.from(login) } }),
     url: { ...url, value: Buffer.from(urlOf(server, database, login)) },

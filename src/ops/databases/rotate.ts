@@ -102,7 +102,7 @@ async function checkMayRenew(context: OpContext, consumers: readonly string[]): 
 
 /** Stores the value that each phase makes current. */
 async function stageVersions(context: SecretsContext, server: Server, database: Database): Promise<Staged> {
-  const stored = await readLogins(context, secretOfPhase(server, database, 'adding'));
+  const stored = await readLogins(context, server, database);
   const logins = stored.length > 1 ? stored : [newLogin(server, database, newPassword(context), stored[0]), ...stored];
   const [current = ''] = logins;
   return withSecrets(context, async (secrets) => {

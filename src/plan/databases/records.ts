@@ -113,6 +113,14 @@ export function newLogin({ engine }: Server, database: Database | undefined, pas
   return `${user}${engine.hasTwoUsers ? (current.startsWith(`${user}.a `) ? '.b' : '.a') : ''} ${password}\n`;
 }
 
+/** Checks whether `newLogin` could have returned this line. Any other text could lead the URL to another host. */
+export function isLogin(server: Server, database: Database, line: string): boolean {
+  const [, password] = / ([0-9a-f]+)\n$/.exec(line) ?? [];
+  if (password === undefined) return false;
+  const first = newLogin(server, database, password);
+  return line === first || line === newLogin(server, database, password, first);
+}
+
 export function urlOf({ engine }: Server, database: Database, login: string): string {
   const path = engine.isSingle ? '0' : sqlNameOf(database);
   return `${engine.scheme}://${login.trim().replace(' ', ':')}@${database.server}:${engine.port}/${path}`;

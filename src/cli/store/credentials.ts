@@ -60,8 +60,14 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
       printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
       return exitCodes.done;
     }
+    const currentRole = async () => (await access.people(user)).find((one) => one.user === user)?.role;
+    // The default would also give the user's earlier certificates all rights of an operator.
+    if (name !== undefined && !role && !(await currentRole()) && (await access.hasUser(user)))
+      throw new PhotonError('invalid_argument', `the store has the user ${user}, but with no known role; nothing was written`, {
+        next: 'Add --role operator or --role admin, which also applies to its earlier certificates. Or remove the user with --revoke',
+      });
     await access.grant(client);
-    const granted = (await access.people(user)).find((one) => one.user === user)?.role;
+    const granted = await currentRole();
     const issued = storeCa.client(client, lifetimeMs);
     const writes = granted
       ? [...(await listings(admin, { user, role: granted }, issued)), ...(await loginsBeyond(admin, user, [{ role: granted }]))]

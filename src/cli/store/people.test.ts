@@ -9,6 +9,7 @@ import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.
 import { runHere } from '#cli/testing/run.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
 import { directRoles } from '#plan/access/access-roles.ts';
+import { StoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { checkRights } from './verify-access.ts';
 
@@ -76,6 +77,15 @@ test('a viewer or a deployer gets no credentials for the store, and learns how t
     assert.match(err, /is not a role with direct access to the store.*token create/s);
   }
   assert.doesNotMatch(await done(undefined, 'store', 'credentials', '--list', ...ca()), /viewer|deployer/);
+});
+
+test('an existing user without a known role gets one only with --role', async () => {
+  const access = new StoreAccess('demo', { endpoints: [server.url], ...certificates.write('admin', { kind: 'operator', name: 'admin' }) });
+  await access.apply([{ step: 'add_user', user: 'operator-carl@demo' }]).finally(() => access.close());
+  const { code, err } = await ctl(undefined, 'store', 'credentials', ...ca(), '--name', 'carl', '--out', join(dir, 'carl'));
+  assert.deepEqual([code, existsSync(join(dir, 'carl'))], [2, false]);
+  assert.match(err, /no known role.*--role operator/s);
+  assert.match(await credentials('carl', '--role', 'operator'), /has the role operator/);
 });
 
 test('only an admin uses the commands for the whole store', async () => {

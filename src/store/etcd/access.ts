@@ -112,6 +112,11 @@ export class StoreAccess {
     await this.apply(steps.filter(({ step }) => step !== 'revoke_right'));
   }
 
+  /** Checks whether etcd has this user, with any roles or none. */
+  async hasUser(user: string): Promise<boolean> {
+    return (await this.#read([])).users.has(user);
+  }
+
   /** Takes all permissions from one client. Its open watches continue until its connection ends. */
   async revoke(client: StoreClient): Promise<void> {
     await this.apply(stepsToRevoke(this.#clusterId, [client], await this.#read([])));

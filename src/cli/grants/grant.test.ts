@@ -413,8 +413,9 @@ test("in a cluster for development, an operator's file grants a process without 
 test('for a record from etcdctl, why prints the key and the value of a grant that covers it', async () => {
   const context = await cluster();
   await putAs(context, keyOf('demo', 'service', 'tool'), { ...tool, placement: { roles: ['edge'] } });
-  const [, key = '', value = ''] = /put the key (\S+)\n +with the value (.*)/.exec(await expect(run(context, ['why', 'tool']), 0)) ?? [];
+  const text = await expect(run(context, ['why', 'tool']), 0, /what executes.*grant add tool\n +only if you wrote this record yourself/);
+  const [, key = '', value = ''] = /put the key (\S+)\n +with the value (.*)/.exec(text) ?? [];
   await putAs(context, key, JSON.parse(value) as Grant);
   await expect(run(context, ['grant', 'list']), 0, /tool +process .*covers/);
-  assert.doesNotMatch(await expect(run(context, ['why', 'tool']), 0), /etcdctl, put/);
+  assert.doesNotMatch(await expect(run(context, ['why', 'tool']), 0), /put the key/);
 });

@@ -51,7 +51,10 @@ export function addInitCommand(program: Command, action: DirectAction, env: Envi
   caOptions(
     program.command('init').description('create the cluster: its record, its CA, and the certificates and access rights of its store'),
   )
-    .requiredOption('--environment <name>', 'dev, stg, prod or test; determines the defaults of the mesh')
+    .requiredOption(
+      '--environment <name>',
+      'dev, stg, prod or test; determines the defaults of the mesh; dev also grants processes without a question',
+    )
     .option('--service-range <cidr>', `IPv4 network of the services' virtual addresses (default: ${defaultServiceRange})`)
     .addOption(new Option('--wireguard-range <cidr>', 'for install, which has created the interface').hideHelp())
     .addOption(new Option('--allow-from <cidr...>', 'for install, whose agent keeps the rules of ufw').hideHelp())

@@ -30,7 +30,10 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Host
     .option('--allow-from <cidr...>', 'networks that ufw admits to the store and the agents, besides the nodes')
     .option('--no-ingress', 'serve no routes on this machine')
     .addOption(
-      new Option('--environment <name>', 'determines the defaults of the mesh (default: prod)').choices(['dev', 'stg', 'prod', 'test']),
+      new Option(
+        '--environment <name>',
+        'determines the defaults of the mesh; dev also grants processes without a question (default: prod)',
+      ).choices(['dev', 'stg', 'prod', 'test']),
     )
     .option('--service-range <cidr>', "IPv4 network of the services' virtual addresses (default: a free one)")
     .addOption(

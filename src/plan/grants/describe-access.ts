@@ -98,7 +98,10 @@ function partsOf(access: string): [string, string] {
     case 'user':
       return [`the machine's user ${value}`, describeUser(value)];
     case 'process':
-      return ['a process outside of a container', "uses every file, socket and loopback port that is open to the machine's users"];
+      return [
+        'a process outside of a container',
+        "uses every file, socket and loopback port that is open to the machine's users, and the credentials of a cloud's metadata service",
+      ];
     case 'wasi':
       return ['a WebAssembly module outside of a container', 'a fault of wasmer makes it a process of the machine'];
     case 'unit':

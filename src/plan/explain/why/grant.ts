@@ -51,7 +51,8 @@ function missingGrantLines({ context, tables }: Why, service: Service): string[]
     isIncomplete: false,
   });
   return [
-    `to grant it with etcdctl, put the key ${context.key('grant', name)}`,
+    `to see what executes and grant it: photoncloud-ctl grant add ${name}`,
+    `only if you wrote this record yourself, you can grant it with etcdctl: put the key ${context.key('grant', name)}`,
     `with the value ${escapeInvisible(JSON.stringify(grant))}`,
   ];
 }

@@ -422,6 +422,8 @@ export class Connection implements Carrier {
     try {
       const rest = this.#prefaceLeft > 0 ? this.#readPreface(bytes) : bytes;
       if (rest.length > 0) this.#frames.read(rest, this.#frame);
+      // Once for all window updates: if each were used by itself, frames would become ever smaller (silly window syndrome).
+      if (!this.#isClosing) this.#sender.pump();
     } catch (thrown) {
       if (!(thrown instanceof Http2Error)) throw thrown;
       this.#fail(this.#isReady || this.#isServer ? thrown : explainNotHttp2(bytes, thrown));
@@ -700,7 +702,7 @@ export class Connection implements Carrier {
     if (stream) this.#mostCredit = Math.max(this.#mostCredit, (stream.sendCredit += more));
     else this.#sender.window += more;
     const wrong = faultOfWindow(more, stream ? this.#sender.windowOf(stream) : this.#sender.window);
-    if (!wrong) return stream ? this.#sender.wake(stream) : this.#sender.pump();
+    if (!wrong) return stream && this.#sender.queue(stream);
     if (!stream) throw wrong;
     this.#refuseStream(stream, wrong);
   }

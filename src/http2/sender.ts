@@ -151,7 +151,8 @@ export class Sender {
     appendRetained(stream.waiting, bytes);
     this.#wait(stream, bytes.length);
     if (stream.isOver) return;
-    this.wake(stream);
+    this.queue(stream);
+    this.pump();
   }
 
   trailers(stream: Stream, section: Section): void {
@@ -184,13 +185,8 @@ export class Sender {
     return woken;
   }
 
-  /** Call this if the stream's window may have opened. */
-  wake(stream: Stream): void {
-    this.#queue(stream);
-    this.pump();
-  }
-
-  #queue(stream: Stream): void {
+  /** Lets the next `pump` send the stream's waiting data, if its window is open. */
+  queue(stream: Stream): void {
     if (stream.waitingBytes === 0) return;
     const isBlocked = this.windowOf(stream) <= 0;
     (isBlocked ? this.#due : this.#blocked).delete(stream);
@@ -206,7 +202,7 @@ export class Sender {
       // The peer may have shrunk the window since.
       if (this.windowOf(stream) > 0) this.#sendWaiting(stream);
       // To the end of the queue.
-      this.#queue(stream);
+      this.queue(stream);
     }
   }
 

@@ -101,3 +101,36 @@ test('data that waits for the window of its stream is sent when a setting opens 
   assert.equal(connection.waitingBytes, 0);
   assert.equal(dataFrames(), 10);
 });
+
+test('a peer that returns the window of each frame gets long responses in large frames', async () => {
+  const socket = new Duplex({ read: () => undefined });
+  const written: Buffer[] = [];
+  socket.write = (bytes: Buffer): boolean => written.push(bytes) > 0;
+  const clock = new SimulatedClock();
+  const [streams, pieces] = [20, 60];
+  const limits = { ...defaultLimits, backlog: new Backlog(Number.POSITIVE_INFINITY, clock) };
+  const connection = new Connection(socket, limits, clock, {
+    onRequest: (stream) => {
+      stream.head(answer);
+      for (let at = 0; at < pieces; at++) stream.data(Buffer.alloc(9000 + 97 * at + stream.id));
+    },
+    onClose: () => undefined,
+  });
+  const open = (id: number): Buffer => Buffer.concat([frameHead(frameTypes.headers, flagsOfRequest, id, request.length), request]);
+  let frames = [preface, initialWindow(65_535), ...Array.from({ length: streams }, (_, at) => open(2 * at + 1))];
+  const reader = new FrameReader();
+  let received = 0;
+  while (frames.length > 0) {
+    socket.emit('data', Buffer.concat(frames));
+    await new Promise(setImmediate);
+    frames = [];
+    reader.read(Buffer.concat(written.splice(0)), (type, _flags, id, { length }) => {
+      if (type !== frameTypes.data) return;
+      received++;
+      frames.push(numberFrame(frameTypes.window, 0, length), numberFrame(frameTypes.window, id, length));
+    });
+  }
+  assert.equal(connection.violation, undefined);
+  assert.ok(received >= streams * pieces * 0.5 && received < 2 * streams * pieces, `${received} frames`);
+  connection.destroy();
+});

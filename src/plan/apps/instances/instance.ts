@@ -8,7 +8,6 @@ import {
   internalGate,
   isFilterPending,
   metadataGate,
-  processGate,
   isHostFilterPending,
   isSidecarPending,
   isSidecarStarting,
@@ -211,7 +210,7 @@ function isBroken({ snapshot, work }: Position): boolean {
 
 /** Returns why a start must wait for the firewall rules that confine the app. Every start waits for them. */
 function filterGate({ snapshot, work: { assignment } }: Position): Reason | undefined {
-  return processGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
+  return internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
 }
 
 /**

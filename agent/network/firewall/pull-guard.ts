@@ -6,9 +6,10 @@ import { isUnspecified, normalizedIp } from '#model/core/address.ts';
 import { type ContainerEngineName, containerEngines } from '#model/nodes/container-engines.ts';
 import { hostNameOf, isLocalAddress, type LocalPort, localPortsOf } from '#plan/images/registry-addresses.ts';
 import { mayStillPull, pullRules, pullTableOf } from '#plan/network/nftables/pulls.ts';
-import type { Clock, Log } from '#platform/ports.ts';
+import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { applyRules, listTable, removeTable, watchTable } from '#platform/system/packet-filter.ts';
+import { repeat } from '#platform/time/periodic.ts';
 import { cgroupPathOf } from './cgroups.ts';
 import PQueue from 'p-queue';
 
@@ -34,7 +35,7 @@ export class PullGuard {
   #isLooking = false;
   #isSupported = false;
   /** While the rules are needed. */
-  #watch: { cancel(): void } | undefined;
+  #watches: Timer[] | undefined;
 
   /** `table`: the agent's main table. */
   constructor(table: string, clock: Clock, log: Log, engine?: ContainerEngineName) {
@@ -90,10 +91,12 @@ export class PullGuard {
   async #write(): Promise<void> {
     const cgroup = this.#cgroup();
     const isNeeded = cgroup !== undefined && (this.#pulls.size > 0 || this.#looksLeft > 0);
-    if (isNeeded) this.#watch ??= watchTable(this.#clock, this.#table, () => void this.#restore());
+    const restore = (): void => void this.#restore();
+    // `nft monitor` does not say when it has begun to listen, and misses a flush before that.
+    if (isNeeded) this.#watches ??= [watchTable(this.#clock, this.#table, restore), repeat(this.#clock, lookEveryMs, 'pulls', restore)];
     else {
-      this.#watch?.cancel();
-      this.#watch = undefined;
+      for (const watch of this.#watches ?? []) watch.cancel();
+      this.#watches = undefined;
     }
     await (isNeeded
       ? applyRules(pullRules(this.#table, cgroup, [...this.#helpers, ...[...this.#pulls].flat()]))

@@ -201,6 +201,7 @@ test('a redirect that comes after the agent was killed reaches no loopback port,
   await waitFor("Docker's request", () => held.length > 0);
   await first.must('systemctl restart nftables');
   await waitFor('the rules after a flush', hasRules);
+  assert.equal(held.length, 1, 'the rules are back before the next pull');
   await first.must('systemctl kill --kill-who=main --signal=KILL photoncloud-agent; systemctl stop photoncloud-agent');
   assert.equal((await deployer.ctl(['delete', 'service', 'late'])).code, 0);
   await first.must('systemctl start photoncloud-agent');

@@ -5,7 +5,7 @@ import type { ContainerEngineName } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DriverName, NodePolicy } from '#model/core/generated.ts';
 import type { ImageSettings } from '#plan/images/unused-images.ts';
-import type { UidRange } from '#plan/grants/process-users.ts';
+import type { UidRange } from '#plan/core/node/firewall-rules.ts';
 import { validate } from './config-validator.ts';
 
 export { type AgentPaths, defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';

@@ -12,6 +12,7 @@ import { runHere } from '#cli/testing/run.ts';
 import type { DockerEngineHandle } from './dockerd.ts';
 import { type RunningEtcd, startStore } from './etcd.ts';
 import { commandOf } from './programs.ts';
+import { isHermetic } from './real-parts.ts';
 import { type Identity, readRecord, readStore, revokeLease, type Stored } from './records.ts';
 import { createScratch, freePort, patienceMs, type Program, processesNaming, type Scratch, startProgram, waitFor } from './scratch.ts';
 import { isObject } from '#model/core/json.ts';
@@ -390,7 +391,8 @@ async function agentOf(parts: Parts, at: number, joinArgs: readonly string[]): P
       controller: { api: joinArgs.filter((arg) => arg.startsWith('https://')) },
       docker: docker ? { enabled: true, socket: docker.agentSocketPath, network_pool: '10.212.0.0/16' } : { enabled: false },
       process: { enabled: true, user: processUser },
-      mesh: { enabled: true, command: commandOf('mesh-agent'), default_mode: 'auto' },
+      // Without nftables, an agent of root starts processes only if its firewall is turned off.
+      mesh: { enabled: true, command: commandOf('mesh-agent'), default_mode: 'auto', packet_filter: !isHermetic() },
       caddy: options.caddy === false ? { mode: 'off' } : { mode: 'managed', listen },
       health: { listen: health },
       policy: { ...options.policy },

@@ -107,6 +107,16 @@ test('two services, two instances and a policy give a call with mTLS', async () 
   assert.equal(await etcdctl('get', 'grants/', '--prefix'), '');
 });
 
+test("any user of the machine calls as a registered instance, except those of the agent's processes", async () => {
+  const control = (await get<ServiceInstance>('instances/apigateway/i-1')).local_ports?.control;
+  const callAs = (uid: number) =>
+    gateway.run(
+      `setpriv --reuid ${uid} --regid ${uid} --clear-groups curl -fsS --proxy http://127.0.0.1:${control} http://creditservice/v1`,
+    );
+  for (const uid of [1000, 80_000]) assert.equal(`200 ${(await callAs(uid)).stdout}`, served);
+  for (const uid of [66_000, 79_999]) assert.match((await callAs(uid)).stderr, /^curl: \(7\)/);
+});
+
 test('a wide deny wins over that policy, and a policy with * allows nothing', async () => {
   await put('mtls/policies/p2', { policy_id: 'p2', ...pair, source_service: '*', access: 'deny' });
   await untilAnswer('403');

@@ -14,7 +14,7 @@ import { checkPortFree } from '#agent/network/free-port.ts';
 import { type Ceiling, checkMounted } from '#agent/grants/host-paths.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { resolveUser } from '#agent/processes/users.ts';
-import type { UidRange } from '#plan/grants/process-users.ts';
+import type { UidRange } from '#plan/core/node/firewall-rules.ts';
 
 /** The node, and what starts its processes. */
 export interface ProcessEngineOptions {

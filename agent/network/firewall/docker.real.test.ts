@@ -36,7 +36,15 @@ before(async () => {
 
 /** `nft -f` applies them. */
 function writeRules(bridges: BridgeRule[]): void {
-  const rules = { agentUid: 0, range: '10.211.0.0/16', bridges, ports: [], callers: [], extraPorts: [] };
+  const rules = {
+    agentUid: 0,
+    processUids: { from: 66_000, to: 79_999 },
+    range: '10.211.0.0/16',
+    bridges,
+    ports: [],
+    callers: [],
+    extraPorts: [],
+  };
   writeFileSync(join(scratch.dir, 'rules'), tableScript('photoncloud_test_node-1', rules));
 }
 

@@ -39,6 +39,7 @@ const ports = { names: 15_001, control: 20_010, app: 20_001, ownControl: 20_011,
 
 const facts: FirewallRules = {
   agentUid: 0,
+  processUids: { from: worker.uid, to: worker.uid },
   range,
   bridges: [web, db].map(({ bridge, subnet, gateway, ipv6 }) => ({ bridge, subnet, gateway, ipv6, namesPort: ports.names })),
   ports: [

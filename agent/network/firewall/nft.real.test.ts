@@ -17,6 +17,7 @@ const many = Array.from({ length: 40 }, (_, at) => at + 1);
 
 const rules: FirewallRules = {
   agentUid: 0,
+  processUids: { from: 66_000, to: 79_999 },
   range,
   bridges: many.map((at) => ({
     bridge: `br-${at}`,

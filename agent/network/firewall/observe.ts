@@ -47,13 +47,12 @@ export interface FilterObserverOptions {
 /** Does nothing if the agent must leave the packet filter alone. */
 export class FilterObserver implements Part {
   readonly #interfaces: FilterObserverOptions['interfaces'];
-  readonly #hasNames: boolean;
+  readonly #config: AgentConfig;
   readonly #resolvConf: string;
   readonly #addresses: ServiceAddresses;
   readonly #ports: NamesPorts;
   readonly #networks: LastKnown<UnitNetwork>;
   readonly #lastAddresses: LastKnown<ServiceAddress>;
-  readonly #caddy: AgentConfig['caddy'];
   readonly #onChange: () => void;
   /** Counts possible changes, so that a look from before a change does not count as fresh. */
   #changes = 0;
@@ -65,13 +64,12 @@ export class FilterObserver implements Part {
   constructor({ config, interfaces, onChange, paths }: FilterObserverOptions) {
     this.#interfaces = interfaces;
     this.#onChange = onChange;
-    this.#hasNames = config.mesh.hosts_file;
+    this.#config = config;
     this.#resolvConf = paths.resolvConf;
     this.#addresses = new ServiceAddresses({ ...interfaces, clusterId: config.cluster.cluster_id, onChange });
     this.#ports = new NamesPorts(interfaces.files, paths.namesPorts, interfaces.random);
     this.#networks = new LastKnown(interfaces.files, paths.networks, ['service', 'subnet', 'gateway']);
     this.#lastAddresses = new LastKnown(interfaces.files, paths.addresses, ['service', 'address']);
-    this.#caddy = config.caddy;
   }
 
   start(): void {
@@ -95,7 +93,7 @@ export class FilterObserver implements Part {
     const { packetFilter, sidecarUser, uid } = this.#interfaces;
     if (!packetFilter) return undefined;
     await this.#look(packetFilter, range);
-    const { admin, mode } = this.#caddy;
+    const { admin, mode } = this.#config.caddy;
     const caddyUid = await this.#interfaces.findCaddyUid?.();
     // A table that this agent creates while the engine does not answer has no bridges.
     const isBlank = this.#view.known && this.#view.value.table === 'absent';
@@ -107,6 +105,7 @@ export class FilterObserver implements Part {
       range,
       agentUid: uid,
       ...(sidecarUser && { sidecarUid: sidecarUser.uid }),
+      processUids: this.#config.process.uid_range,
       caddy: { ...(caddyUid !== undefined && { uid: caddyUid }), ...(mode === 'external' && { admin }) },
       ...(lastNetworks && { lastNetworks }),
       users: await uidsOf(users),
@@ -115,7 +114,7 @@ export class FilterObserver implements Part {
       exactAddresses: addresses.flatMap(({ address, every_port: isExact }) => (isExact ? [address] : [])),
       namesPorts: this.#view.known ? await this.#ports.choose(sidecars, packetFilter) : new Map(),
       isNodeDeleted,
-      hosts: { text: await packetFilter.readHosts(), hasNames: this.#hasNames },
+      hosts: { text: await packetFilter.readHosts(), hasNames: this.#config.mesh.hosts_file },
       resolvConf: {
         path: this.#resolvConf,
         text: await packetFilter.readResolvConf(this.#resolvConf),

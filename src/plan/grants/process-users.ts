@@ -4,13 +4,8 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
+import type { UidRange } from '#plan/core/node/firewall-rules.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
-
-/** The user ids that processes get. */
-export interface UidRange {
-  from: number;
-  to: number;
-}
 
 /**
  * Adds a uid for each service that has none; a service stays without one if the range is used up. The search starts at a number that depends

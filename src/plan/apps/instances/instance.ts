@@ -8,6 +8,7 @@ import {
   internalGate,
   isFilterPending,
   metadataGate,
+  processGate,
   isHostFilterPending,
   isSidecarPending,
   isSidecarStarting,
@@ -210,7 +211,7 @@ function isBroken({ snapshot, work }: Position): boolean {
 
 /** Returns why a start must wait for the firewall rules that confine the app. Every start waits for them. */
 function filterGate({ snapshot, work: { assignment } }: Position): Reason | undefined {
-  return internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
+  return processGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
 }
 
 /**

@@ -19,6 +19,14 @@ export interface PortRule extends Port {
   /** Only trusted users and `callerUid` may connect. */
   isPrivate: boolean;
   callerUid?: number | undefined;
+  /** So may all users of the machine outside of `processUids`: the agent does not know the user of an app that it has not started. */
+  isCallerUnknown?: boolean;
+}
+
+/** A range of user ids, with both ends. */
+export interface UidRange {
+  from: number;
+  to: number;
 }
 
 /** The bridge of a service. */
@@ -104,6 +112,8 @@ export interface FirewallRules {
   agentUid: number;
   /** Absent if the sidecars run as the agent's user. */
   sidecarUid?: number | undefined;
+  /** The users that the agent gives to processes. */
+  processUids: UidRange;
   /** Virtual addresses; absent if names are off. */
   range?: string | undefined;
   bridges: readonly BridgeRule[];

@@ -1,6 +1,6 @@
 // What the node planner knows of the packet filter and of virtual addresses. Plain data.
 import type { UnitNetwork } from '#plan/core/unit.ts';
-import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
+import type { Cgroup, FirewallRules, UidRange } from '#plan/core/node/firewall-rules.ts';
 
 /** The packet filter as the agent read it from the kernel. */
 export interface FilterView {
@@ -35,6 +35,7 @@ export interface PacketFilterSnapshot {
   agentUid: number;
   /** Absent if the sidecars run as the agent's user. */
   sidecarUid?: number;
+  processUids: UidRange;
   /** Caddy's user, and the admin API of an external Caddy: `http://HOST:PORT` or `unix:PATH`. */
   caddy: { uid?: number; admin?: string };
   /** The bridges when the engine last answered; absent if only the table of a previous agent knows them. */

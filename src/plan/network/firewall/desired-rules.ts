@@ -28,7 +28,7 @@ export function desiredRulesOf(observed: NodeSnapshot, packetFilter: PacketFilte
   const networks = networksOf(observed);
   if (!networks) return undefined;
   const snapshot: NodeSnapshot = { ...observed, networks: { known: true, value: networks } };
-  const { addresses, agentUid, exactAddresses = [], sidecarUid, view } = packetFilter;
+  const { addresses, agentUid, exactAddresses = [], processUids, sidecarUid, view } = packetFilter;
   const { hasPodman = false, uplinkBridges = [] } = view.known ? view.value : {};
   const [range, table] = [rangeOf(packetFilter), portTableOf(snapshot)];
   const callers = [...ownUsersOf(snapshot)].flatMap(([uid, service]) => {
@@ -38,6 +38,7 @@ export function desiredRulesOf(observed: NodeSnapshot, packetFilter: PacketFilte
   return {
     agentUid,
     sidecarUid,
+    processUids,
     range,
     bridges: bridgeRulesOf(snapshot, networks),
     ports: portRulesOf(table),
@@ -61,8 +62,11 @@ function portRuleOf({ access, address, owner, port, state }: NodePort, caddyPort
   const listenerUid = state === 'running' ? owner.uid : undefined;
   // A service gets no access to Caddy's port by claiming it for itself.
   const callerUid = isPrivate && (port !== caddyPort || owner.program === 'caddy') ? owner.uid : undefined;
+  const isCallerUnknown = isPrivate && port !== caddyPort && owner.isUserUnknown === true;
   const hasEffect = listener === 'sidecar' || isPrivate || listenerUid !== undefined;
-  return hasEffect ? { address, port, listener, listenerUid, isPrivate, callerUid } : undefined;
+  return hasEffect
+    ? { address, port, listener, listenerUid, isPrivate, callerUid, ...(isCallerUnknown && { isCallerUnknown }) }
+    : undefined;
 }
 
 function portRulesOf(table: readonly NodePort[]): PortRule[] {

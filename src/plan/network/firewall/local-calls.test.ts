@@ -43,6 +43,7 @@ function node(
       view: { known: true, value: { table: 'absent', isLocal: false, forwarding: 'open', ...view } },
       range: '10.211.0.0/16',
       agentUid: 0,
+      processUids: { from: 66_000, to: 79_999 },
       caddy: {},
       users: new Map(),
       addresses: new Map([['db', '10.211.0.7']]),

@@ -40,6 +40,7 @@ function node(
     view: { known: true, value: { table: 'absent', isLocal: false, ...view } },
     range,
     agentUid: 0,
+    processUids: { from: 66_000, to: 79_999 },
     caddy: { uid: 900 },
     users: new Map([
       ['app', 1000],
@@ -514,6 +515,25 @@ test('an internal container starts only while the kernel has its rule', () => {
   assert.equal(outcome(withRules(planned(node({}, {}, change)))), 'starts');
   const { packetFilter: _none, ...off } = node({}, {}, change);
   assert.equal(outcome(off), 'internal_open');
+});
+
+test('a process waits while the firewall of an agent of root fails, but not without root or with the firewall off', () => {
+  const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
+  const view = { known: false, reason: 'nft is not installed' } as const;
+  const outcome = (snapshot: NodeSnapshot): string | undefined => {
+    const { actions, blocked } = planNode(snapshot);
+    return actions.some(({ kind }) => kind === 'start_unit') ? 'starts' : blocked.find(({ key }) => key.endsWith('tool-0'))?.reason;
+  };
+  for (const state of ['created', 'exited'] as const) {
+    const engines = { docker: undefined, process: { known: true, value: [unit('tool-0', { state }, 'tool')] } } as const;
+    const change = { assignments: [{ ...process('tool-0', 'tool'), mesh: { mode: 'none' } } as const], engines };
+    const broken = [node({}, { view }, change), node({}, {}, { ...change, waits })];
+    assert.deepEqual(broken.map(outcome), ['isolation_off', 'isolation_off']);
+    assert.equal(outcome(node({}, {}, change)), 'network_pending');
+    const { packetFilter: _none, ...off } = node({}, {}, change);
+    const others = [node(afterWrite(), {}, change), node({}, { view, agentUid: 1000 }, change), off];
+    assert.deepEqual(others.map(outcome), ['starts', 'starts', 'starts']);
+  }
 });
 
 test("a bridge reaches a cloud's metadata only while all its containers ask for that, and no other container starts on it", () => {

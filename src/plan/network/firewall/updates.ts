@@ -3,6 +3,7 @@
 // removes them. They are removed only after the node was, and when nothing of it runs any more. A private port has its rules before a
 // sidecar opens it. Only rules that this run of the agent has written let anything start.
 import { parseCalledName } from '#model/core/address.ts';
+import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { dnsAddressOf } from '#model/network/service-range.ts';
@@ -124,6 +125,14 @@ export function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Re
 /** Checks whether an agent that runs as root fails to load its firewall rules. An agent without root never could load them. */
 export function isFilterBroken({ packetFilter, waits }: NodeSnapshot): boolean {
   return packetFilter?.agentUid === 0 && (!packetFilter.view.known || waits.has(packetFilterKey));
+}
+
+/** Returns why a process must not start: without the rules that an agent of root should have, it could call as another service. */
+export function processGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
+  const abilities = appAbilitiesOf(assignment);
+  if (!abilities?.usesMachineUsers || abilities.isModule || snapshot.packetFilter?.agentUid !== 0) return undefined;
+  if (isFilterBroken(snapshot)) return filterProblem(snapshot);
+  return isTablePending(snapshot) ? reasonOf('network_pending', { service: assignment.service }) : undefined;
 }
 
 /** Returns what is open on this node, or does not work. */

@@ -32,6 +32,7 @@ function node({ text, view = {}, change, ...given }: Given): NodeSnapshot {
         : { known: true, value: { table: 'current', isLocal: true, written, ...view } },
     range,
     agentUid: 0,
+    processUids: { from: 66_000, to: 79_999 },
     users: new Map(),
     addresses: new Map(),
     namesPorts: new Map(),

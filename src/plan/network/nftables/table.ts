@@ -87,6 +87,10 @@ function setsOf(rules: FirewallRules): string[] {
     ...addressSets('sidecar_ports', ofSidecars),
     set('names_ports', 'inet_service', namesPortsOf(rules).map(String)),
     ...addressSets('private_ports', privatePorts),
+    ...addressSets(
+      'registered_ports',
+      ports.filter(({ isCallerUnknown }) => isCallerUnknown),
+    ),
     ...addressSets('owned_apps', apps.filter(hasCaller)),
     ...addressSets('fixed_ports', withListener),
     set('fixed_users', 'uid . inet_service', listeners),
@@ -255,7 +259,7 @@ function metadataChains({ bridges }: FirewallRules): string[] {
 }
 
 function isolationChains(rules: FirewallRules): string[] {
-  const { agentUid, bridges, hostServices = [], range, sidecarUid = agentUid } = rules;
+  const { agentUid, bridges, hostServices = [], processUids, range, sidecarUid = agentUid } = rules;
   const open = 'ct state established,related accept';
   return [
     ...internalChains(rules),
@@ -310,6 +314,7 @@ function isolationChains(rules: FirewallRules): string[] {
       `oifname @bridges meta skuid != @${trustedUsers} reject`,
       `${toInterface} meta skuid != @${trustedUsers} reject`,
       ...bothFamilies((ip, v) => `${ip} daddr @gateways${v} meta skuid != @${trustedUsers} reject`),
+      ...toSet('registered_ports').map((to) => `${to} meta skuid != ${processUids.from}-${processUids.to} accept`),
       ...bothFamilies(
         (ip, v) => `${ip} daddr . tcp dport @private_ports${v} meta skuid . ${ip} daddr . tcp dport != @port_users${v} ${reset}`,
       ),

@@ -30,6 +30,8 @@ export interface NodePort extends Port {
     assignment?: Assignment;
     /** The user of the machine that the port is for. For the port of a process: only if no other service has that user. */
     uid?: number | undefined;
+    /** Whether the app was registered by hand. It may then have any user of the machine, except those of the agent's processes. */
+    isUserUnknown?: boolean;
   };
   /**
    * - `private`: only the owner listens, and only its user connects.
@@ -102,11 +104,11 @@ function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePor
     const taken = run?.network === 'host' && stateOf(port) === 'claimed' ? snapshot.mesh.served.get(service)?.taken : undefined;
     if (binds.includes(port) && (lacksBridge || taken?.includes(hostPort(address, port)))) return 'shared';
     // On a bridge, the rules for its gateway decide who connects.
-    return abilities?.hasOwnNetwork === false || service === reservedService ? 'private' : 'public';
+    return abilities?.hasOwnNetwork ? 'public' : 'private';
   };
   // A container on the machine's network is known by its cgroup, and has no user.
   const uid = service === reservedService ? snapshot.packetFilter?.caddy.uid : uidOf(snapshot, assignment);
-  const owner = { program: 'sidecar', assignment, uid } as const;
+  const owner = { program: 'sidecar', assignment, uid, isUserUnknown: !abilities && service !== reservedService } as const;
   const ports = control === undefined ? binds : [portOf(control), ...binds];
   return ports.map((port) => ({ address, port, owner, access: accessOf(port), state: stateOf(port) }));
 }

@@ -71,7 +71,14 @@ export function sidecarFile(config = sidecarConfig()): SidecarFile {
 }
 
 /** The rules of a node without apps. */
-export const noRules: FirewallRules = { agentUid: 0, bridges: [], ports: [], callers: [], extraPorts: [] };
+export const noRules: FirewallRules = {
+  agentUid: 0,
+  processUids: { from: 66_000, to: 79_999 },
+  bridges: [],
+  ports: [],
+  callers: [],
+  extraPorts: [],
+};
 
 /** Returns an empty node with a trusted store and no assignments. */
 export function nodeState(change: Partial<NodeSnapshot> = {}): NodeSnapshot {

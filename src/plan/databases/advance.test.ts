@@ -193,6 +193,7 @@ const afterWrites: Record<string, ((cluster: ModelCluster) => void)[]> = {
   'it is ready and then crashes': [becomeReady, planOnce, crash, planOnce],
   'it is ready and a run is deleted': [becomeReady, deleteRun],
   'its node is lost and the upgrade is cancelled': [(cluster) => cluster.die('a'), cancel],
+  'its node is cut off but has its lease, and the upgrade is cancelled': [(cluster) => cluster.asleep.add('a'), cancel],
 };
 
 for (const [when, steps] of Object.entries(afterWrites))
@@ -203,6 +204,33 @@ for (const [when, steps] of Object.entries(afterWrites))
     assert.deepEqual([serviceIn(cluster, 'main').run?.image, changeIn(cluster).upgrade?.previous_volume], ['postgres:18', 'main-data']);
     assert.doesNotMatch(changeIn(cluster).problem ?? '', /could not upgrade/);
   });
+
+for (const change of [{}, { update: { auto_rollback: true } }, { update: { paused: true } }, { restart: 1 }])
+  test(`if the rollout of a new version that was ready never completes, the version stays, also with ${JSON.stringify(change)}`, () => {
+    const { cluster } = whileStarting();
+    becomeReady(cluster);
+    planOnce(cluster);
+    cluster.becomesReady = () => false;
+    crash(cluster);
+    cluster.put('service', { ...serviceIn(cluster, 'main'), ...change });
+    cluster.settle();
+    cluster.pass(2 * 86_400);
+    cluster.settle();
+    assert.deepEqual(
+      [cluster.status('main')?.rollout?.state, cluster.assignments('main').map(({ run }) => run?.volumes?.[0]?.source)],
+      ['failed', ['main-data-18-abcdef']],
+    );
+  });
+
+test('a server that keeps its volume is rolled back like any service', () => {
+  const cluster = clusterWithServer();
+  cluster.becomesReady = () => false;
+  cluster.put('service', { ...serviceIn(cluster, 'main'), restart: 1, update: { auto_rollback: true } });
+  cluster.settle();
+  cluster.pass(3600);
+  cluster.settle();
+  assert.equal(cluster.status('main')?.rollout?.state, 'rolled_back');
+});
 
 test('a rollback after the new version was ready fails the upgrade', () => {
   const { cluster, previous } = whileStarting();

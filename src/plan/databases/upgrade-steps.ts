@@ -30,7 +30,7 @@ export function nextOfUpgrade(context: PlanContext, at: Upgrading): Step {
   const { change, entry } = at;
   if (change.phase === 'settling') return settle(context, at);
   const begun = upgradeOf(entry.record, recordsIn(context.snapshot.tables.services));
-  if (begun && mayHaveTakenWrites(context, begun)) return finish(context, at, begun, false);
+  if (begun && mayHaveTakenWrites(context, change, begun)) return finish(context, at, begun, false);
   if (begun) return change.phase === 'returning' ? stopJobs(context, at, begun) : followJobs(context, at, begun);
   if (change.phase === undefined || change.phase === 'stopping') return stopServer(context, at);
   const why = `the server no longer waits for its jobs. See: photoncloud-ctl why ${change.service}`;
@@ -43,8 +43,8 @@ function hasNewVolume(run: Run | undefined, { load }: Upgrade): boolean {
   return run?.volumes?.some(({ source }) => source === load.run?.volumes?.[0]?.source) ?? false;
 }
 
-/** Checks whether the new version is ready, or may have been ready unseen: on a node that does not report, or before this leader. */
-function mayHaveTakenWrites({ nodes, snapshot }: PlanContext, begun: Upgrade): boolean {
+/** Checks whether the new version is ready, or may be ready unseen: on a lost node, before this leader, or when a user cancels. */
+function mayHaveTakenWrites({ nodes, snapshot }: PlanContext, change: DatabaseChange, begun: Upgrade): boolean {
   const { memory, monotonicMs, nowMs, tables } = snapshot;
   const { name } = begun.server;
   const assigned = recordsIn(tables.assignments.get(name)).filter(({ run }) => hasNewVolume(run, begun));
@@ -52,7 +52,8 @@ function mayHaveTakenWrites({ nodes, snapshot }: PlanContext, begun: Upgrade): b
   if (assigned.some(({ instance_id: id, node_id: node }) => isReady(id) || nodes.get(node).health !== 'alive')) return true;
   const loaded = recordsIn(tables.jobRuns.get(begun.load.name)).find(({ state }) => state === 'succeeded');
   const wasWatched = monotonicMs - memory.leaderSinceMs >= nowMs - (parseTimestamp(loaded?.ended_at ?? '') ?? 0);
-  return !wasWatched && (loaded !== undefined || assigned.length > 0);
+  // A node that is cut off has its lease for a while, and may run the new version meanwhile.
+  return (!wasWatched || change.cancelled === true) && (loaded !== undefined || assigned.length > 0);
 }
 
 function problemOf({ upgrade }: Upgrading, why: string): string {
@@ -122,9 +123,8 @@ function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
     if (state === 'waiting') return change.cancelled ? goBack(cancelled) : waiting({ ...change, phase: 'loading' }, `${name}: ${text}`);
   }
   const { state, text } = progressOfService(context, entry);
-  if (state === 'waiting' && !change.cancelled) return waiting({ ...change, phase: 'loading' }, `starting the new version: ${text}`);
-  if (state === 'done') return finish(context, at, begun, false);
-  return goBack(state === 'waiting' ? cancelled : `the new version has failed: ${text}`);
+  if (state === 'waiting') return waiting({ ...change, phase: 'loading' }, `starting the new version: ${text}`);
+  return state === 'done' ? finish(context, at, begun, false) : goBack(`the new version has failed: ${text}`);
 }
 
 /** Returns the last lines of a run, whose output is deleted with its job. */

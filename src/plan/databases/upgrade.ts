@@ -5,7 +5,7 @@ import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
 import { type Server, volumeNameOf } from './records.ts';
 import { marker } from '#model/databases/marker.ts';
 
-/** The longest deadline of a rollout, after which the previous revision would start. The jobs end before it. */
+/** The longest deadline of a rollout, after which the upgrade would fail. The jobs end before it. */
 const rolloutS = 86_400;
 const jobS = 40_000;
 

@@ -7,8 +7,9 @@
 // With `update.canary`, nothing is replaced before the promotion. The deadline applies until the canaries are ready; then the rollout is paused.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
-import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import type { Run, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { marker } from '#model/databases/marker.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
 import { type InstanceSpec, revisionSpecOf } from './spec.ts';
 import { isPromoted } from './requested-revision.ts';
@@ -112,11 +113,17 @@ function afterRequest(input: RolloutInput): RolloutState {
 
 function beginRollout(input: RolloutInput, previous: string | undefined): RolloutState {
   const { nowMs, revision } = input;
-  const from = previous === revision ? undefined : previous;
+  const from = previous === revision || leavesDatabase(input, previous) ? undefined : previous;
   // Without an old instance, a canary would have nothing to run beside.
   const canary = needsPromotion(input, from) && input.running.some((one) => one !== revision) && { canary: { instances: 0 } };
   const common = { revision, ...(from !== undefined && { from_revision: from }), since: timestamp(nowMs), ...canary };
   return canPause(input, from) ? { state: 'paused', ...common } : { state: 'progressing', ...common, deadline: deadlineOf(input) };
+}
+
+/** Checks whether a database server had other volumes in a revision. That revision lacks the later writes, so only a user returns to it. */
+function leavesDatabase({ revisions, service: { record } }: RolloutInput, previous = ''): boolean {
+  const sourcesOf = (run: Run | undefined) => run?.volumes?.map(({ source }) => source).join();
+  return record.metadata?.[marker] === 'server' && sourcesOf(record.run) !== sourcesOf(revisions?.get(previous)?.record.spec.run);
 }
 
 /** Checks whether the rollout pauses. Without a previous revision there is nothing to keep, so an operator's pause has no effect. */

@@ -116,5 +116,5 @@ test('if the routes of a service do not fit, the wait fails', async () => {
   const status = { observed_mod_revision: written, desired: 1, ready: 1, updated: 1, blocked: [], conditions };
   await putAs(context, keyOf('demo', 'service-status', 'a'), status);
   assert.equal(await wait(context, 'a', written), 1);
-  assert.match(context.printed.out, /a gets no routes: they take 2 KiB/);
+  assert.match(context.printed.out, /a gets no new or changed routes: its routes take 2 KiB/);
 });

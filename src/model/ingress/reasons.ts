@@ -33,7 +33,7 @@ export const ingressReasons = {
   routes_too_large: row(
     { service: 'text', bytes: 'number', most: 'number' },
     ({ bytes, most, service }) =>
-      `${service} gets no routes: they take ${bytesText(bytes)}, and the routes of the cluster would exceed their limit of ${bytesText(most)}`,
+      `${service} gets no new or changed routes: its routes take ${bytesText(bytes)}, and the routes of the cluster would exceed their limit of ${bytesText(most)}`,
     ({ edit }) => `use fewer routes in its stack, or shorter headers, allow lists and pages: ${edit}`,
   ),
   auth_refused: row(

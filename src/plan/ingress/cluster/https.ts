@@ -1,5 +1,5 @@
 // Decides which hosts have HTTPS, and where their certificates come from (ADR 19).
-// Guarantees: a host has one source on all nodes, that of its oldest service. The host of a broken service keeps its published source. The
+// Guarantees: a host has one source on all nodes, that of its oldest service. The host of a kept route keeps its published source. The
 // result does not depend on the health of nodes, as each change reloads Caddy.
 import { isNumericHost } from '#model/core/address.ts';
 import type { ClusterMeta, IngressTable, Service } from '#model/core/generated.ts';
@@ -8,10 +8,10 @@ import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { internalCa, secretScopeOf } from '#model/secrets/secrets.ts';
+import type { Claim } from './claim.ts';
 import { currentVersion } from './route-secrets.ts';
 
 type Https = NonNullable<IngressTable['https']>;
-type Claim = Pick<IngressTable['routes'][number], 'host' | 'path' | 'service'> & { createdRevision: number };
 type Route = NonNullable<Service['routes']>[number];
 
 /** Top-level domains that no public CA issues certificates for. */
@@ -31,8 +31,8 @@ export function settleHttps(context: PlanContext, claims: readonly Claim[], conf
   const published = (host: string) =>
     [...ingress.values()].flatMap(({ record }) => record.https?.hosts ?? []).find((one) => one.host === host);
   const decided = new Map<string, { holder: string; source: Https['hosts'][number] | undefined }>();
-  for (const { host, path, service } of claims.toSorted((a, b) => a.createdRevision - b.createdRevision)) {
-    const entry = services.get(service);
+  for (const { host, isKept, path, service } of claims.toSorted((a, b) => a.createdRevision - b.createdRevision)) {
+    const entry = isKept ? undefined : services.get(service);
     const at = entry?.record.routes?.findIndex((route) => route.host === host && (route.path ?? '/') === path) ?? -1;
     const route = entry?.record.routes?.[at];
     const tls = route?.tls ?? defaultTls(host, meta?.record.acme);

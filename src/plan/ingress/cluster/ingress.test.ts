@@ -142,3 +142,60 @@ test('routes that are too large for the table cost only their own stack, even if
   assert.deepEqual([countOf('evil'), countOf('blog'), countOf('shop')], [2 * 7, 2 * 25, 1]);
   assert.deepEqual([reasonsOf(cluster, 'evil-10'), reasonsOf(cluster, 'evil-29')], [[], ['routes_too_large']]);
 });
+
+const largeRoutes = (host: string, count: number): NonNullable<Service['routes']> =>
+  Array.from({ length: count }, (_, at) => ({ host, path: `/${at}`, unavailable_page: 'a'.repeat(10_000) }));
+
+/** Returns a cluster that has space for two more of `largeRoutes`. */
+function almostFull(): ModelCluster {
+  const cluster = withIngress();
+  for (let at = 0; at < 33; at++)
+    cluster.put('service', serviceOf(`blog-${at}`, { stack: 'blog', routes: largeRoutes(`blog${at}.example`, 3), replicas: 0 }));
+  return cluster;
+}
+
+test('a service whose routes grow beyond the limit keeps those that it had, with their certificate, their passwords and their space', () => {
+  const cluster = almostFull();
+  for (const name of ['users', 'certificate', 'other']) {
+    const versions = [{ version: '1'.repeat(16), created_at: '2026-01-01T00:00:00.000Z', created_by: 'anna' }];
+    cluster.put('secret', { scope: 'shop', name, versions }, 'shop', name);
+  }
+  const host = 'shop.example';
+  const routes = [{ host, basic_auth: 'users' }, ...largeRoutes(host, 2)];
+  deploy(
+    cluster,
+    'shop-web',
+    routes.map((route) => ({ ...route, tls: 'secret', tls_secret: 'certificate' })),
+  );
+  const table = cluster.tables.ingress.get('a')?.record;
+  assert.deepEqual([table?.routes.length, table?.secrets?.length], [99 + 3, 2]);
+  deploy(cluster, 'shop-web', [{ host, basic_auth: 'other' }, ...largeRoutes(host, 3)]);
+  deploy(cluster, 'wiki-web', largeRoutes('wiki.example', 2));
+  assert.deepEqual(cluster.tables.ingress.get('a')?.record, table);
+  assert.deepEqual([reasonsOf(cluster, 'shop-web'), reasonsOf(cluster, 'wiki-web')], [['routes_too_large'], ['routes_too_large']]);
+  cluster.delete(cluster.key('service', 'blog-0'));
+  cluster.settle();
+  assert.deepEqual([routesOf(cluster).length, reasonsOf(cluster, 'shop-web')], [96 + 4 + 2, []]);
+});
+
+test('a service whose routes grow beyond the limit keeps no host that it has released, and no path that another service gets', () => {
+  const cluster = almostFull();
+  deploy(cluster, 'shop-web', [{ host: 'shop.example' }, { host: 'shop.example', path: '/api' }, { host: 'old.example' }]);
+  deploy(cluster, 'shop-web', largeRoutes('shop.example', 3));
+  deploy(cluster, 'shop-api', [{ host: 'shop.example', path: '/api' }]);
+  assert.deepEqual(
+    served(cluster).filter((route) => !route.startsWith('blog')),
+    ['shop.example/api shop-api', 'shop.example/ shop-web'],
+  );
+});
+
+test('one stack can have 3,000 routes without options, whose host and service have 40 characters together', () => {
+  const cluster = withIngress();
+  for (let at = 10; at < 60; at++) {
+    const routes = Array.from({ length: 60 }, (_, one) => ({ host: `customer-${at}-${10 + one}.example.com` }));
+    cluster.put('service', serviceOf(`shop-tenant-${at}`, { stack: 'shop', routes, replicas: 0 }));
+  }
+  cluster.settle();
+  assert.equal(routesOf(cluster).length, 3000);
+  assert.ok(JSON.stringify(cluster.tables.ingress.get('a')?.record).length < maxRecordBytes);
+});

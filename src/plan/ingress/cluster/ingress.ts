@@ -16,31 +16,20 @@ import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { allocateSidecar } from '#plan/placement/sidecar-ports.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { type Claim, keptClaimOf } from './claim.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
 import { settleSecrets } from './route-secrets.ts';
-import { servicesBeyondSpace } from './route-space.ts';
+import { fitIntoTable } from './route-space.ts';
 import { httpsOf, settleHttps } from './https.ts';
 import { settleLocalNames } from './local-names.ts';
 import { sameJson } from '#model/core/json.ts';
-import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
+import { routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
 import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
 import { ingressRole, isHttpRoute, wildcardOf } from '#model/ingress/routes.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { planStreams, type StreamsOfNode, withStreams } from './streams.ts';
-
-/** A route that a service requests. */
-export interface Claim extends CalledPort {
-  host: string;
-  path: string;
-  createdRevision: number;
-  isGrpc: boolean;
-  options: RouteOptions;
-  stack: string | undefined;
-  /** The service of `forward_auth`, if the route may ask it. */
-  auth?: CalledPort;
-}
 
 /** A route that a service claims and another service has. */
 export interface RouteConflict {
@@ -71,7 +60,7 @@ export function planIngress(context: PlanContext): IngressPlan {
   const routed = new Set<string>();
   const hosts = settleHttps(context, claims, conflicts);
   const streamsOf = planStreams(context, conflicts);
-  const secrets = settleSecrets(context, new Set(claims.map(({ service }) => service)), conflicts);
+  const secrets = settleSecrets(context, claims, hosts, conflicts);
   const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
   const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
@@ -165,10 +154,10 @@ function settleClaims(context: PlanContext, reported: Map<string, ReportedCondit
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
   }
   const allowed = settled.claims.filter((claim) => !isReserved(claim));
-  const beyond = servicesBeyondSpace(tables, allowed);
-  for (const [service, explained] of beyond)
+  const { claims, refused } = fitIntoTable(tables, allowed);
+  for (const [service, explained] of refused)
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
-  settled.claims = allowed.filter(({ service }) => !beyond.has(service));
+  settled.claims = claims;
   for (const claim of settled.claims.sort(bySpecificity)) {
     const {
       options: { forward_auth: auth },
@@ -187,22 +176,13 @@ function publishedOfBroken(context: PlanContext): Claim[] {
   const found = new Map<string, Claim>();
   for (const { record } of context.snapshot.tables.ingress.values()) {
     for (const route of record.routes) {
-      const { host, path, port, service, created_revision } = route;
+      const { host, path, service, created_revision } = route;
       if (!context.invalid.services.has(service)) continue;
       const name = `${host} ${path}`;
       const other = found.get(name);
       // The table of an unreachable node may be old: the service that was created later had the route last.
       if (other && (other.createdRevision - created_revision || compareTexts(other.service, service)) >= 0) continue;
-      found.set(name, {
-        host,
-        path,
-        service,
-        ...(port !== undefined && { port }),
-        createdRevision: created_revision,
-        isGrpc: route.grpc === true,
-        options: routeOptionsOf(route),
-        stack: route.stack,
-      });
+      found.set(name, keptClaimOf(route));
     }
   }
   return [...found.values()];

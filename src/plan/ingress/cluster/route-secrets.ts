@@ -1,11 +1,12 @@
 // Decides which versions of secrets the ingress nodes get for their routes.
-// Guarantees: an invalid record of a secret keeps the published version, and one of a service all published secrets.
+// Guarantees: an invalid record of a secret keeps the published version, and a kept route keeps its secrets.
 import type { IngressTable } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { type SecretId, secretKey, secretScopeOf, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { routeSecretsOf } from '#plan/secrets/used.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+import type { Claim } from './claim.ts';
 
 /** Returns the current version of a secret, or `published` while its record is invalid; undefined if the secret does not exist. */
 export function currentVersion(context: PlanContext, id: SecretId, published: string | undefined): string | undefined {
@@ -16,15 +17,19 @@ export function currentVersion(context: PlanContext, id: SecretId, published: st
 /** Returns the secret versions for the services with a published route, if any. Adds a condition to `problems` for each missing secret. */
 export function settleSecrets(
   context: PlanContext,
-  routed: ReadonlySet<string>,
+  claims: readonly Claim[],
+  hosts: NonNullable<IngressTable['https']>['hosts'],
   problems: Map<string, ReportedCondition[]>,
 ): IngressTable['secrets'] {
   const { ingress, services } = context.snapshot.tables;
   const published = new Map([...ingress.values()].flatMap(({ record }) => record.secrets ?? []).map((one) => [secretKey(one), one]));
   const settled = new Map<string, SecretVersionId>();
-  for (const name of routed) {
-    const service = services.get(name)?.record;
-    for (const id of service ? routeSecretsOf(service) : published.values()) {
+  const certificates = new Map(hosts.map(({ host, secret }) => [host, secret]));
+  const keptOf = ({ host, options: { basic_auth: name }, stack }: Claim): SecretId[] =>
+    [certificates.get(host) ?? [], name === undefined ? [] : { scope: secretScopeOf(stack), name }].flat();
+  for (const [name, own] of Map.groupBy(claims, ({ service }) => service)) {
+    const service = own[0]?.isKept ? undefined : services.get(name)?.record;
+    for (const id of service ? routeSecretsOf(service) : own.flatMap(keptOf)) {
       const version = currentVersion(context, id, published.get(secretKey(id))?.version);
       if (version !== undefined) settled.set(secretKey(id), { ...id, version });
       else if (service)

@@ -1,10 +1,10 @@
 // Shares the space of an ingress table, which is one record with the routes of all stacks. Pure.
-// Guarantees: the routes that remain fit into the store, and no stack takes the routes that another one already has. A service keeps all
-// its routes or none: without a protected route, its requests would take a shorter one.
+// Guarantees: the routes that remain fit into the store, and no stack takes the routes that another one already has. A service gets all
+// its routes or keeps the published ones: without a protected route, its requests would take a shorter one.
 import type { Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import { type RouteOptions, routeOptionsOf } from '#model/ingress/route-options.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type Claim, keptClaimOf } from './claim.ts';
 
 /** The rest of a transaction is for the other fields of the table, and for the assignment of its sidecar. */
 const mostBytes = 1280 * 1024;
@@ -12,16 +12,8 @@ const mostBytes = 1280 * 1024;
 const largeStackLimitBytes = 1024 * 1024;
 const smallStackBytes = 16 * 1024;
 
-interface Route {
-  host: string;
-  path: string;
-  service: string;
-  stack?: string | undefined;
-  options: RouteOptions;
-}
-
 /** Estimates a route's bytes in the store. The table and the assignment repeat the names, and add an id, a stack, a port and addresses. */
-function routeBytes({ host, options, path, service }: Route): number {
+function routeBytes({ host, options, path, service }: Claim): number {
   return Buffer.byteLength(JSON.stringify([options, path])) + 2 * (host.length + service.length) + 256;
 }
 
@@ -31,27 +23,37 @@ function secretBytes({ routes = [], stack = '' }: Partial<Service> = {}): number
   return names.reduce((sum, name) => sum + 2 * (name.length + stack.length + 48), 0);
 }
 
-const totalBytes = (routes: readonly Route[]): number => routes.reduce((sum, route) => sum + routeBytes(route), 0);
+const totalBytes = (routes: readonly Claim[]): number => routes.reduce((sum, route) => sum + routeBytes(route), 0);
 
-/** Returns the services that get no routes, with the reason. New and grown routes are refused first, beginning with the largest stack. */
-export function servicesBeyondSpace({ ingress, services }: ClusterTables, routes: readonly Route[]): Map<string, Explained> {
-  const sizes = [...Map.groupBy(routes, ({ service }) => service)].map(([service, own]) => ({
+/** Returns the routes that fit, and why the other services do not. New and grown routes are refused first, beginning with the largest stack. */
+export function fitIntoTable({ ingress, services }: ClusterTables, claims: Claim[]): { claims: Claim[]; refused: Map<string, Explained> } {
+  const sizes = [...Map.groupBy(claims, ({ service }) => service)].map(([service, own]) => ({
     service,
     own,
     owner: own[0]?.stack === undefined ? `service ${service}` : `stack ${own[0].stack}`,
     bytes: totalBytes(own) + secretBytes(services.get(service)?.record),
   }));
   const refused = new Map<string, Explained>();
-  if (sizes.reduce((sum, { bytes }) => sum + bytes, 0) <= largeStackLimitBytes) return refused;
+  if (sizes.reduce((sum, { bytes }) => sum + bytes, 0) <= largeStackLimitBytes) return { claims, refused };
   // The table of an unreachable node may be old, so the latest one decides.
-  const [latest] = [...ingress.values()].sort((a, b) => b.modRevision - a.modRevision);
-  const published = Map.groupBy(
-    (latest?.record.routes ?? []).map((route) => ({ ...route, options: routeOptionsOf(route) })),
-    ({ service }) => service,
-  );
+  const latest = [...ingress.values()].sort((a, b) => b.modRevision - a.modRevision)[0]?.record;
+  const published = Map.groupBy(latest?.routes.map(keptClaimOf) ?? [], ({ service }) => service);
+  const certificates = new Map(latest?.https?.hosts.map(({ host, secret }) => [host, secret?.name]));
   const taken = new Map<string, number>();
   const ranked = sizes
-    .map((one) => ({ ...one, isServed: totalBytes(one.own) <= totalBytes(published.get(one.service) ?? []) }))
+    .sort((a, b) => (a.own[0]?.createdRevision ?? 0) - (b.own[0]?.createdRevision ?? 0))
+    .map((one) => {
+      const had = published.get(one.service) ?? [];
+      // A host that the service no longer names may belong to another stack.
+      const kept = had.filter(({ host }) => one.own.some((claim) => claim.host === host));
+      const routes = kept.map(({ host, options }) => {
+        // A certificate counts once, for the oldest service of its host.
+        const name = certificates.get(host);
+        return { ...options, ...(certificates.delete(host) && name && { tls_secret: name }) };
+      });
+      const keptBytes = totalBytes(kept) + secretBytes({ routes, stack: one.own[0]?.stack ?? '' });
+      return { ...one, kept, keptBytes, isServed: totalBytes(one.own) <= totalBytes(had) };
+    })
     .sort((a, b) => Number(b.isServed) - Number(a.isServed) || a.bytes - b.bytes || (a.service < b.service ? -1 : 1))
     .map((one) => {
       const stackBytes = (taken.get(one.owner) ?? 0) + one.bytes;
@@ -59,11 +61,14 @@ export function servicesBeyondSpace({ ingress, services }: ClusterTables, routes
       return { ...one, stackBytes };
     })
     .sort((a, b) => Number(b.isServed) - Number(a.isServed) || a.stackBytes - b.stackBytes);
-  let total = 0;
-  for (const { bytes, isServed, service, stackBytes } of ranked) {
+  let total = ranked.reduce((sum, { keptBytes }) => sum + keptBytes, 0);
+  for (const { bytes, isServed, keptBytes, service, stackBytes } of ranked) {
     const most = isServed || stackBytes <= smallStackBytes ? mostBytes : largeStackLimitBytes;
-    if (total + bytes <= most) total += bytes;
+    if (total - keptBytes + bytes <= most) total += bytes - keptBytes;
     else refused.set(service, explain('routes_too_large', { service, bytes, most }));
   }
-  return refused;
+  const kept = ranked.flatMap((one) => (refused.has(one.service) ? one.kept : []));
+  // If another service now claims the path of a kept route, it gets the path.
+  const all = [...kept, ...claims.filter(({ service }) => !refused.has(service))];
+  return { claims: [...new Map(all.map((claim) => [`${claim.host} ${claim.path}`, claim])).values()], refused };
 }

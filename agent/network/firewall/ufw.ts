@@ -12,14 +12,13 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { planUfw, type UfwFacts } from '#plan/install/ufw.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
-import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
+import { runUfw } from '#platform/system/ufw.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 
 const everyMs = 2000;
 const retryMs = 30_000;
-const callMs = 60_000;
 
 type Options = Pick<AgentInterfaces, 'clock' | 'log' | 'random' | 'store'> & { config: AgentConfig; apiPort: number | undefined };
 
@@ -81,7 +80,7 @@ export class Ufw implements Part {
     const input = JSON.stringify([facts, files]);
     if (input === this.#last?.input && clock.monotonic() < this.#last.retryAtMs) return;
     this.#last = { input, retryAtMs: clock.monotonic() + retryMs };
-    await this.#apply(planUfw(facts, await ufw(['show', 'added'])));
+    await this.#apply(planUfw(facts, await runUfw(['show', 'added'])));
     [this.#last.retryAtMs, this.#problem] = [Number.POSITIVE_INFINITY, undefined];
   }
 
@@ -90,7 +89,7 @@ export class Ufw implements Part {
     const failures: unknown[] = [];
     for (const args of calls) {
       if (this.#isClosed) return;
-      await ufw(args).then(
+      await runUfw(args).then(
         () => this.#options.log.info({ rule: args.join(' ') }, 'changed a rule of ufw'),
         (thrown: unknown) => failures.push(thrown),
       );
@@ -125,5 +124,3 @@ export class Ufw implements Part {
     };
   }
 }
-
-const ufw = (args: readonly string[]): Promise<string> => runProgram('ufw', args, { signal: AbortSignal.timeout(callMs) });

@@ -20,6 +20,7 @@ import { isPurged } from '#plan/install/files.ts';
 import { ownUfwRules } from '#plan/install/ufw.ts';
 import { readTable } from '#platform/config.ts';
 import { runProgram } from '#platform/system/exec.ts';
+import { runUfw } from '#platform/system/ufw.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
 import { endTrial } from '#install/upgrade/activate.ts';
@@ -52,7 +53,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   // Also after an installation that failed before the machine joined.
   if (existsSync(unitFileOf(wireguardUnit))) await removeWireguard();
   await removeUnit(wireguardUnit);
-  for (const rule of ownUfwRules((await tryTool('ufw', 'show', 'added')) ?? '')) await runProgram('ufw', ['delete', ...rule.split(' ')]);
+  for (const rule of ownUfwRules((await tryTool('ufw', 'show', 'added')) ?? '')) await runUfw(['delete', ...rule.split(' ')]);
   if (purge) await deleteData(data);
   terminal.out(`PhotonCloud no longer runs on this machine.\n`);
   if (purge && typeof dataDir === 'string' && existsSync(dataDir))

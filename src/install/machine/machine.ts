@@ -6,6 +6,7 @@ import type { Trouble } from '#plan/core/finding.ts';
 import { daemonJson, describeMachineChange, type MachineChange, planMachine } from '#plan/install/machine.ts';
 import { ufwComment } from '#plan/install/ufw.ts';
 import { runProgram } from '#platform/system/exec.ts';
+import { runUfw } from '#platform/system/ufw.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { linkRelease, ownRelease, type Release } from '#platform/system/release.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
@@ -80,7 +81,7 @@ export async function changeMachine(change: MachineChange, release: Release): Pr
     case 'live_restore':
       return turnOnLiveRestore(change.settings);
     case 'open_firewall':
-      for (const rule of change.rules) await runProgram('ufw', [...rule.split(' '), 'comment', ufwComment]);
+      for (const rule of change.rules) await runUfw([...rule.split(' '), 'comment', ufwComment]);
   }
 }
 

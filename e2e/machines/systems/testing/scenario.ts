@@ -115,11 +115,14 @@ export function scenarioOn(system: SystemName): void {
     await hasRow('first');
   });
 
-  test('after a reset of ufw, install and the agent add the same rules again', async () => {
-    const rules = (): Promise<string> => one.must('ufw show added | sort');
+  test("after a reset of ufw, install and the agent add the same rules again, and undo none of the owner's", async () => {
+    // `ufw show added` hides that a rule is left only for IPv6.
+    const rules = (): Promise<string> => one.must("grep '^### tuple' /etc/ufw/user.rules /etc/ufw/user6.rules | sort");
+    const ofOwner = 'for host in $(seq 12); do ufw allow from 192.0.2.$host; done';
+    await one.must(ofOwner);
     const before = await rules();
-    await one.must('ufw --force reset; ufw allow ssh; ufw --force enable; photoncloud-ctl install');
-    await waitFor('the same rules', async () => (await rules()) === before);
+    await one.must(`ufw --force reset; ufw allow ssh; ufw --force enable; ${ofOwner}; photoncloud-ctl install`);
+    await waitFor('the same rules', async () => (assert.equal(await rules(), before), true));
     await serves(2);
   });
 

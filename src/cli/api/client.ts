@@ -126,7 +126,9 @@ export class ApiClient {
     const signal = AbortSignal.any([call.signal, ended.signal]);
     const answers = new Answers({ name, input, ports }, this.channels);
     const answer = async (id: string, question: Question): Promise<void> => {
-      await connection.json(server, { path: answerPath(id), body: await answers.answer(question, signal), signal });
+      const body = await answers.answer(question, signal);
+      // A controller takes only one answer for each question, so the request is safe to repeat.
+      await connection.json(server, { path: answerPath(id), body, headers: { 'idempotency-key': id }, signal });
     };
     const headers = { 'idempotency-key': key, [portsHeader]: Object.keys(ports).join() };
     let last: OperationLine | undefined;

@@ -8,8 +8,9 @@ import type { Connection } from './connection.ts';
 
 /** Returns the secret of a session; undefined if the cluster has no provider. */
 export async function logInByDevice(connection: Connection, { signal, terminal }: LoginHost): Promise<string | undefined> {
+  // These requests are not safe to repeat, so none may meet the closing of an idle connection.
   const ask = <T>(path: string, body?: object) =>
-    connection.withServer(signal, (server) => connection.json<T>(server, { path, body, signal }));
+    connection.withServer(signal, (server) => connection.json<T>(server, { path, body, headers: { connection: 'close' }, signal }));
   if (!(await ask<LoginMethods>(loginPaths.methods)).oidc) return undefined;
   const { device_code, expires_in_s: lifetimeS, interval_s, url, user_code: code } = await ask<DeviceLogin>(loginPaths.device, {});
   terminal.err(`Open ${visible(url)}\nand confirm the code ${visible(code)}. Waiting for your login.\n`);

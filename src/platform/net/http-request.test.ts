@@ -51,7 +51,7 @@ test('the deadline covers a name lookup, a TLS handshake and a proxy that never 
   await Promise.all(closed);
 });
 
-test('a request on an idle connection that the server closes is repeated on a new one, and no other request is', async (context) => {
+test('after the reset of a reused connection, only a GET or a request with an idempotency key is repeated', async (context) => {
   const used = new WeakSet<object>();
   let resetsAll = false;
   const server = createServer(({ socket }, response) => {
@@ -62,11 +62,15 @@ test('a request on an idle connection that the server closes is repeated on a ne
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const agent = new PlainAgent({ keepAlive: true });
   context.after(() => server.close());
-  const ask = async (): Promise<string> => {
-    const { response } = await openResponse({ host: '127.0.0.1', port: (server.address() as AddressInfo).port, agent }, patienceMs);
+  const ask = async (more: HttpRequest = {}): Promise<string> => {
+    const { port } = server.address() as AddressInfo;
+    const { response } = await openResponse({ host: '127.0.0.1', port, agent, ...more }, patienceMs);
     return readBody(response, { timeoutMs: patienceMs, largestAnswer: 100 });
   };
   assert.deepEqual([await ask(), await ask()], ['hello', 'hello']);
+  assert.equal(await ask({ method: 'POST', headers: { 'idempotency-key': 'one' } }), 'hello');
+  await assert.rejects(ask({ method: 'POST' }), { code: 'ECONNRESET' });
+  assert.deepEqual([await ask({ headers: { connection: 'close' } }), await ask({ method: 'POST' })], ['hello', 'hello']);
   resetsAll = true;
   await assert.rejects(ask(), { code: 'ECONNRESET' });
 });

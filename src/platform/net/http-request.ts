@@ -44,12 +44,14 @@ export async function exchange(options: HttpRequest, { timeoutMs, largestAnswer 
 
 /**
  * Sends a request, and returns when the head of the response has arrived: for streams and upgrades. Rejects as `exchange`. Callers must
- * read or destroy the response. The request is repeated if a reused connection was reset: servers close idle ones at any moment.
+ * read or destroy the response. Servers close idle connections at any moment, so after a reset of a reused one, a GET or a request with an
+ * `Idempotency-Key` is repeated. Any other request may have taken effect.
  */
 export async function openResponse(options: HttpRequest, timeoutMs: number, body?: string): Promise<OpenResponse> {
   const request = send(options, timeoutMs, body);
   return within(timeoutMs, request, headOf(request)).catch((thrown: NodeJS.ErrnoException) => {
-    if (!request.reusedSocket || !['ECONNRESET', 'EPIPE'].includes(thrown.code ?? '')) throw thrown;
+    const isSafe = request.method === 'GET' || request.hasHeader('idempotency-key');
+    if (!isSafe || !request.reusedSocket || !['ECONNRESET', 'EPIPE'].includes(thrown.code ?? '')) throw thrown;
     return openResponse(options, timeoutMs, body);
   });
 }

@@ -1,4 +1,5 @@
-// Checks that no folders import each other in a circle, and that a subject of the planners imports only earlier ones.
+// Checks that no folders import each other in a circle, that a subject of the planners imports only earlier ones, and that the planners of
+// the controller and of the agent stay apart.
 // Below each folder, the imports between its subfolders are compared. Its own files count as one more subfolder. Tests are left out.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -55,7 +56,8 @@ function partingOf(from: string, to: string): [string, string] {
 const graph = new Map<string, Map<string, string>>();
 const problems: string[] = [];
 const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard'], { encoding: 'utf8' }).split('\n');
-for (const file of files.filter((one) => isSource(one) && existsSync(one))) {
+const sources = files.filter((one) => isSource(one) && existsSync(one));
+for (const file of sources) {
   for (const imported of importsOf(file).filter(isSource)) {
     const [from, to] = partingOf(file, imported);
     if (from === to) continue;
@@ -79,6 +81,19 @@ function findCircles(folder: string, path: readonly string[]): void {
   }
 }
 for (const folder of graph.keys()) findCircles(folder, []);
+
+// An agent sees only its node's part of the store, and the controller nothing of a machine, so neither can use the other's decisions.
+for (const [own, other] of [
+  ['cluster', 'node'],
+  ['node', 'cluster'],
+]) {
+  const ways = new Map(sources.filter((one) => one.startsWith('src/plan/') && one.includes(`/${own}/`)).map((one) => [one, one]));
+  for (const [file, way] of ways) {
+    if (file.includes(`/${other}/`))
+      problems.push(`${way}: in src/plan, ${own}/ never depends on ${other}/. Move what they share out of both`);
+    else for (const next of importsOf(file)) if (next.startsWith('src/plan/') && !ways.has(next)) ways.set(next, `${way} → ${next}`);
+  }
+}
 
 for (const problem of problems) process.stdout.write(`${problem}\n`);
 if (problems.length > 0) process.exitCode = 1;

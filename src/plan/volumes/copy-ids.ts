@@ -1,6 +1,6 @@
 // The identity of a copy of a volume, and whether the copy on a disk is the expected one (ADR 28). Pure.
 // Guarantees: a copy whose identity can't be read counts as the expected one, because a false "missing" is an outage.
-import type { CopyIds } from '#plan/core/node/snapshot.ts';
+import type { Volume } from '#model/core/generated.ts';
 
 /** The copy exists, and its identity is not known. */
 export const anyCopy = 'any';
@@ -28,11 +28,11 @@ export function refines(id: string, known: string | undefined): boolean {
 }
 
 /** Returns the identities as a map, because a volume may be named like a property of every object. */
-export function copiesOf(record: { copies?: CopyIds } | undefined): Map<string, string> {
+export function copiesOf(record: Pick<Volume, 'copies'> | undefined): Map<string, string> {
   return new Map(Object.entries(record?.copies ?? {}));
 }
 
-export function isCopyOfDatabase(record: { copies?: CopyIds }, source: string): boolean {
+export function isCopyOfDatabase(record: Pick<Volume, 'copies'>, source: string): boolean {
   return copiesOf(record).get(source)?.endsWith(databaseSuffix) === true;
 }
 

@@ -12,7 +12,7 @@ import { runHere } from './testing/run.ts';
 const metaKey = keyOf('demo', 'cluster');
 const web = { name: 'web', protocol: 'http', ports: { http: 80 }, run: { image: 'x' } };
 const unsupported = [
-  { age: 'an older', format: 2, advice: /no migration from that format/ },
+  { age: 'an older', format: 2, advice: /no migration from that format, so save the data/ },
   { age: 'a newer', format: 99, advice: /upgrade this program/i },
 ];
 const refusalFor = (format: number): RegExp => new RegExp(`the cluster has format ${format}, but this program supports only format 3`);

@@ -40,7 +40,7 @@ export function formatMisfit(format: number, own = formatVersion): 'too_old' | '
 /** Returns what an operator does with a cluster whose format is too old for a program. */
 export function adviceOnOlderFormat(format: number): string {
   return format < firstFormat
-    ? 'create a new cluster, and apply your records to it: there is no migration from that format'
+    ? 'create a new cluster, and apply your records to it: there is no migration from that format, so save the data of the volumes first'
     : `upgrade to a release with format ${format + 1} first, and run photoncloud-ctl upgrade --finish`;
 }
 

@@ -13,7 +13,7 @@ const index = 'src/ops/index.ts';
 /** Types of the protocol that no operation names. */
 const protocol = {
   'src/api/people-protocol.ts': ['ApiError', 'ChangeNotice', 'DeviceLogin', 'DeviceSession', 'LoginMethods'],
-  'src/ops/write/grant-requests.ts': ['AccessRequest'],
+  'src/plan/grants/request.ts': ['AccessRequest'],
 };
 
 const pascal = (name: string): string => name.replaceAll(/(?:^|[-_])(.)/g, (_, letter: string) => letter.toUpperCase());

@@ -200,6 +200,8 @@ test('a Grant document counts for the service in its file, and keeps the pinned 
   await refused(context, () => apply(context, [evil, grant], allow), /grant\/web: does not cover service\/web.*expected spec_sha256/);
   await refused(context, () => apply(deployerOf(context), [web, grant]), /Ask an operator/);
   await expect(apply(context, [web, grant]), 0);
+  const narrower = { ...grant, access: ['read:/run/docker.sock'] };
+  await refused(context, () => apply(context, [narrower]), /grant\/web: does not cover service\/web.*expected access: write:\/run/);
   await putAs(context, keyOf('demo', 'grant', 'web'), { ...(await grantIn(context)), image: digest });
   await expect(apply(context, [web, grant]), 0, /grant\/web unchanged/);
 });

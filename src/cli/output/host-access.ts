@@ -3,7 +3,8 @@
 import { Option } from '@commander-js/extra-typings';
 import { stringify } from 'yaml';
 import { PhotonError } from '#model/core/errors.ts';
-import { type AccessRequest, type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
+import { type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
+import type { AccessRequest } from '#plan/grants/request.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
 import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/grants/describe-access.ts';
 import type { Context } from '#cli/core/context.ts';

@@ -13,22 +13,20 @@ import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { hasRole } from '#plan/access/person.ts';
 import {
-  type Database,
+  databaseJobOf,
   databasesOn,
   isLogin,
   jobNameOf,
-  databaseJobOf,
   loginsSecretOf,
   mostDatabasesOfStack,
   newLogin,
-  requestedDatabasesOf,
   type Server,
   serverOf,
   sqlNameOf,
   urlOf,
-  urlSecretOf,
   withDatabases,
 } from '#plan/databases/records.ts';
+import { type Database, requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
 import { policyIdOf } from '#plan/stacks/policies.ts';
 import { checkWritten } from './steps.ts';
 

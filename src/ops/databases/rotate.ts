@@ -14,16 +14,8 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { changeRecord } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import {
-  type Database,
-  databasesOn,
-  databaseJobOf,
-  newLogin,
-  type Server,
-  sqlNameOf,
-  urlOf,
-  consumersOfDatabase,
-} from '#plan/databases/records.ts';
+import { consumersOfDatabase, databaseJobOf, databasesOn, newLogin, type Server, sqlNameOf, urlOf } from '#plan/databases/records.ts';
+import type { Database } from '#model/databases/requests.ts';
 import { restartsForPassword, type RotationPhase, rotationPhases, secretOfPhase } from '#plan/databases/rotation-steps.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';

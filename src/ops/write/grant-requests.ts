@@ -1,8 +1,6 @@
 // The host access that a change asks for, and the operator's answer.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
-import type { GrantTerms } from '#plan/apps/services/grant-changes.ts';
-import type { OthersSecret } from '#plan/grants/describe-access.ts';
+import type { AccessRequest } from '#plan/grants/request.ts';
 
 /** The answer of an operator; part of the input of each operation that writes a service or registers an instance. */
 export interface Consent {
@@ -10,24 +8,6 @@ export interface Consent {
   confirmed?: readonly string[];
   /** New grants hold for every later image and command. */
   laterRevisions?: boolean;
-}
-
-/** A grant that needs an operator's confirmation. */
-export interface AccessRequest extends GrantTerms {
-  /** Digest of the terms and of `executes`: a confirmation holds for nothing else. */
-  id: string;
-  /** The part of `access` that the present grant has already. */
-  granted: string[];
-  /** The stack of the service, which has its secrets. */
-  stack?: string;
-  /** Apart from what the operator has just typed, `executes` is what another grant holds for. */
-  is_seen?: true;
-  /** `executes` comes from the store, and not from the operator's documents. */
-  is_stored?: true;
-  /** The versions of secrets that another person has set. */
-  secrets?: OthersSecret[];
-  /** The fields of the service that decide what executes. */
-  executes: Partial<Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'health' | 'pre_stop' | 'backup' | 'mesh_mode'>>;
 }
 
 /** Nothing was written. If `mayGrant`, the same call succeeds with the ids of `requests` as `confirmed`. */

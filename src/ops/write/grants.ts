@@ -1,13 +1,11 @@
 // Plans the grants that go with changes of services, registered instances and runs of jobs.
 // Guarantees: a grant is written in the transaction of the change that needs it, and has exactly the terms that the operator confirmed.
-import { backupCommandsOf } from '#model/backups/backups.ts';
-import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Grant, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
-import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
+import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { checkClaims, checkQuotas, checkServers } from './admission.ts';
@@ -23,14 +21,12 @@ import {
   type ServiceChange,
   termsAfter,
 } from '#plan/apps/services/grant-changes.ts';
-import { requestedDatabasesOf, urlSecretOf } from '#plan/databases/records.ts';
-import { withVersions } from '#plan/secrets/versions.ts';
-import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
-import { accessBeyond } from '#plan/grants/host-access.ts';
+import { type GrantGap, requestGap, type Workload, workloadOfService } from '#plan/grants/grants.ts';
+import { type AccessRequest, accessRequestOf } from '#plan/grants/request.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import type { Outcome, Write } from '#store/commit.ts';
 import { GrantRecords, type Pending, serviceOf } from './grant-records.ts';
-import { type AccessRequest, type Consent, GrantNeeded } from './grant-requests.ts';
+import { type Consent, GrantNeeded } from './grant-requests.ts';
 import { isIndirect, nameAccessOf, reservedBy } from '#plan/grants/reserved.ts';
 import { sameJson } from '#model/core/json.ts';
 import { isConsentImplied } from '#plan/apps/services/grant-changes.ts';
@@ -96,43 +92,35 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
     const isStored = own.some((one) => one.isStored);
     const isOwn = options.hasDocuments === true && !isStored && own.some(({ kind }) => kind === 'service');
     const asks = verdict === 'ask' && !(isOwn && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
+    const supplied = own.flatMap((one) => one.supplied ?? []);
     if (!mayGrant || asks)
-      plan.requests.push({
-        ...requestOf(change),
-        id: requestOf(withoutNewPasswords(change, own)).id,
-        ...(isStored && { is_stored: true }),
-      });
+      plan.requests.push({ ...accessRequestOf(termsAfter(change), change, supplied), ...(isStored && { is_stored: true }) });
     plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
   }
   const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');
-  if (hasGrants && plan.mayGrant)
-    await checkOthers(records, [
-      ...subjects.flatMap((one) => (one.kind === 'service' && serviceOf(one)) || []),
-      ...(options.deleted ?? []),
-    ]);
+  if (hasGrants && plan.mayGrant) await checkOthers(records, subjects, options.deleted ?? []);
   return plan;
 }
 
 /** Throws if a grant would reserve what another service uses, and so stop it. A deployer may have written that one, so it gets no grant. */
-async function checkOthers(records: GrantRecords, own: readonly string[]): Promise<void> {
+async function checkOthers(records: GrantRecords, subjects: readonly Subject[], deleted: readonly string[]): Promise<void> {
   // The same listing as for `after`: another operator may write a grant between two.
   const stored = (await records.stored('grant')).flatMap((found) => (entryOf(found)?.record as Grant | undefined) ?? []);
   const before = { grants: stored, reserved: reservedBy(stored) };
   const after = { grants: await records.grants(), reserved: await records.reserved() };
   if (sameJson(before, after)) return;
-  const services = await records.valid('service');
-  const others = services.flatMap((service) => {
-    const [had, has] = [before, after].map(({ grants, reserved }) =>
-      requestGap(
-        grants.find((one) => one.service === service.name),
-        service,
-        requestedWorkload(service, { reserved, registered: [], revisions: [] }),
-      ),
-    );
-    return own.includes(service.name) || had || !has ? [] : [{ name: service.name, access: has.access.filter(isIndirect) }];
+  const written = new Set(subjects.map((one) => `${one.kind}/${serviceOf(one)}`));
+  const services = (await records.valid('service')).filter(({ name }) => !written.has(`service/${name}`) && !deleted.includes(name));
+  const uses = services.flatMap((service) => {
+    const { name } = service;
+    const workloadIn = ({ reserved }: typeof before): Workload => requestedWorkload(service, { reserved, registered: [], revisions: [] });
+    const grantIn = ({ grants }: typeof before): Grant | undefined => grants.find((one) => one.service === name);
+    const [had, has] = [before, after].map((state) => requestGap(grantIn(state), service, workloadIn(state)));
+    if (had || !has) return [];
+    if (written.has(`grant/${name}`)) throw uncoveredError(name, has, workloadIn(after));
+    return `service/${name} uses ${escapeInvisible(has.access.filter(isIndirect).join(', '))}`;
   });
-  if (others.length === 0) return;
-  const uses = others.map(({ access, name }) => `service/${name} uses ${escapeInvisible(access.join(', '))}`);
+  if (uses.length === 0) return;
   throw new PhotonError('invalid_argument', `a grant would reserve what other services use: ${uses.join('; ')}; nothing was written`, {
     next: 'Apply them in the same file, or name them all in photoncloud-ctl grant add; or remove the volume, alias or join from them',
   });
@@ -192,45 +180,22 @@ async function checkPolicies(records: GrantRecords, change: ServiceChange): Prom
 
 /** Throws unless a Grant document covers its service, because it is written as it is. */
 async function checkDocument(records: GrantRecords, change: ServiceChange, own: readonly Subject[]): Promise<void> {
-  const { after } = change;
   const gap = gapAfter(change);
   const stored = own.find(({ kind }) => kind === 'grant')?.before as Grant | undefined;
-  if (gapAfter({ ...change, grant: stored }) && !(await records.mayGrant()))
-    throw new GrantNeeded([requestOf({ ...change, grant: stored })], false);
-  if (!gap) return;
+  const unwritten = { ...change, grant: stored };
+  if (gapAfter(unwritten) && !(await records.mayGrant())) throw new GrantNeeded([accessRequestOf(termsAfter(unwritten), unwritten)], false);
+  if (gap) throw uncoveredError(change.after.name, gap, requestedWorkload(change.after, change));
+}
+
+function uncoveredError(name: string, gap: GrantGap, { image, spec }: Workload): PhotonError {
   const expected = {
     grant: 'a grant',
     access: `access: ${escapeInvisible(gap.access.join(', '))}`,
-    spec: `spec_sha256: ${workloadOfService(after, change.reserved).spec}, or later_revisions: true`,
-    image: `image: ${requestedWorkload(after, change).image}`,
+    spec: `spec_sha256: ${spec}, or later_revisions: true`,
+    image: `image: ${image}`,
     placement: 'no role and no constraint that the service lacks',
   }[gap.lacks];
-  throw new PhotonError('invalid_argument', `does not cover service/${after.name}; nothing was written`, {
-    where: `grant/${after.name}`,
-    expected,
-  });
-}
-
-/** Returns the change without the versions of new database URLs: the call that carries the confirmation draws their passwords again. */
-function withoutNewPasswords(change: ServiceChange, own: readonly Subject[]): ServiceChange {
-  const urls = requestedDatabasesOf(change.after).map((database) => secretKey(urlSecretOf(database)));
-  const drawn = own.flatMap(({ supplied = [] }) => supplied.map(secretKey)).filter((key) => urls.includes(key));
-  return { ...change, after: withVersions(change.after, (used) => (drawn.includes(secretKey(used)) ? '' : undefined)) };
-}
-
-function requestOf(change: ServiceChange): AccessRequest {
-  const terms = termsAfter(change);
-  const secrets = [...change.othersSecrets];
-  const names = ['run', 'ports', 'protocol', 'extra_ports', 'health', 'pre_stop', 'mesh_mode'];
-  const executes = {
-    ...Object.fromEntries(Object.entries(change.after).filter(([name]) => names.includes(name))),
-    ...backupCommandsOf(change.after),
-  };
-  const beyond = accessBeyond(change.grant?.access ?? [], terms.access);
-  const granted = terms.access.filter((one) => !beyond.includes(one));
-  const { stack } = change.after;
-  const about = { ...(secrets.length > 0 && { secrets }), ...(stack !== undefined && { stack }) };
-  return { ...terms, id: sha256Hex(canonicalJson({ terms, executes })), granted, executes, ...about };
+  return new PhotonError('invalid_argument', `does not cover service/${name}; nothing was written`, { where: `grant/${name}`, expected });
 }
 
 async function grantChangeOf(context: OpContext, records: GrantRecords, change: ServiceChange): Promise<Omit<GrantChange, 'with'>> {

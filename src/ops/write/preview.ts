@@ -16,7 +16,8 @@ import type { Blocked } from '#plan/core/plan.ts';
 import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
 import { compute, holdCluster, type OpContext } from '#ops/core/context.ts';
 import { type GrantChange, planGrants } from './grants.ts';
-import type { AccessRequest, Consent } from './grant-requests.ts';
+import type { Consent } from './grant-requests.ts';
+import type { AccessRequest } from '#plan/grants/request.ts';
 import { differences } from '#ops/store/differences.ts';
 
 /** Changes, and what the controller would do after them. */

@@ -3,7 +3,8 @@
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import type { Backup, Service } from '#model/core/generated.ts';
 import { commandOf, runsDatabase } from '#plan/volumes/databases.ts';
-import { type Database, databasesOn, requestedDatabasesOf, sqlNameOf, consumersOfDatabase } from './records.ts';
+import { consumersOfDatabase, databasesOn, sqlNameOf } from './records.ts';
+import { type Database, requestedDatabasesOf } from '#model/databases/requests.ts';
 import { marker } from '#model/databases/marker.ts';
 
 /** Why a change of a service is unsafe, and what to do instead. */

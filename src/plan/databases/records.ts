@@ -4,18 +4,11 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Resources, SecretUse, Service } from '#model/core/generated.ts';
 import { marker } from '#model/databases/marker.ts';
+import { type Database, requestedDatabasesOf, shortNameOf, urlSecretOf } from '#model/databases/requests.ts';
 import { secretScopeOf, type SecretId, secretKey } from '#model/secrets/secrets.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
 import { type Engine, loginsFile, parseImage } from './engines.ts';
-
-/** A database as apps name it. */
-export interface Database {
-  server: string;
-  /** Of its apps. */
-  stack?: string | undefined;
-  name: string;
-}
 
 /** A service that `db create` made. */
 export interface Server {
@@ -65,13 +58,7 @@ export function databasesOn(server: Service, services: Iterable<Service>): Datab
   });
 }
 
-const shortNameOf = ({ name, stack }: Pick<Service, 'name' | 'stack'>): string => name.slice(stack === undefined ? 0 : stack.length + 1);
 const idOf = ({ name, server, stack }: Database): string => `${server}/${secretScopeOf(stack)}/${name}`;
-
-/** Returns the databases that an app asks for. */
-export function requestedDatabasesOf(app: Service): (Database & { env: string })[] {
-  return (app.databases ?? []).map(({ env, name = shortNameOf(app), server }) => ({ server, stack: app.stack, name, env }));
-}
 
 /** Returns a database's name in its server. Stacks and names have no underscore, and the prefix avoids the server's own names. */
 export function sqlNameOf({ name, stack }: Database): string {
@@ -95,11 +82,6 @@ export function adminSecretOf({ name, stack }: Pick<Service, 'name' | 'stack'>):
 export function loginsSecretOf({ engine, service }: Pick<Server, 'engine' | 'service'>, database?: Database): SecretId {
   const part = database && !engine.isSingle ? `.${sqlNameOf(database)}` : '';
   return { scope: secretScopeOf(service.stack), name: `database.${service.name}${part}.logins` };
-}
-
-/** Returns the id of the secret with a database's URL, in the apps' stack. It is never read back: their deployer can change it. */
-export function urlSecretOf({ name, server, stack }: Database): SecretId {
-  return { scope: secretScopeOf(stack), name: `database.${server}.${name}.url` };
 }
 
 /** Returns the services and jobs that get the URL of a database. */

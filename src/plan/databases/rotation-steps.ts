@@ -18,7 +18,8 @@ import { secretsOf } from '#plan/secrets/used.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { withKeptImage } from './kept-image.ts';
-import { type Database, databasesOn, jobNameOf, loginsSecretOf, type Server, sqlNameOf, urlSecretOf } from './records.ts';
+import { databasesOn, jobNameOf, loginsSecretOf, type Server, sqlNameOf } from './records.ts';
+import { type Database, urlSecretOf } from '#model/databases/requests.ts';
 
 type Rotation = NonNullable<DatabaseChange['rotation']>;
 

@@ -21,6 +21,7 @@ import {
   workloadOfService,
 } from '#plan/grants/grants.ts';
 import { accessBeyond, hostAccessOf, routeAccessOf } from '#plan/grants/host-access.ts';
+import type { GrantTerms } from '#plan/grants/request.ts';
 import { isName, isReserved, nameAccessOf, nothingReserved, type Reserved, reservedBy, sharedAccessOf } from '#plan/grants/reserved.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 
@@ -141,9 +142,6 @@ function placementOf({ placement: { constraints = [], roles = [] } = {}, run }: 
   if (!run || roles.length + constraints.length === 0) return {};
   return { placement: { ...(roles.length > 0 && { roles }), ...(constraints.length > 0 && { constraints }) } };
 }
-
-/** What an operator confirms. */
-export type GrantTerms = Pick<Grant, 'service' | 'access' | 'spec_sha256' | 'later_revisions' | 'placement'>;
 
 /** Returns the terms of the next grant. More access holds for later revisions only if the operator says so again. */
 export function termsAfter(change: ServiceChange): GrantTerms {

@@ -9,14 +9,14 @@ import type { Engine } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { listTable, removeTable } from '#platform/system/packet-filter.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { enginesOf, listEngines } from '#agent/core/engines.ts';
 import { openDrivers } from '#agent/loops/drivers.ts';
 import { createPacketFilter } from '#agent/network/firewall/nft.ts';
 import { LogFiles } from './processes/log-file.ts';
-import { createProcessStarter } from './processes/supervisor.ts';
+import { LocalStarter } from './processes/supervisor.ts';
 import { openMemoryFiles } from './secrets/memory.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
 
@@ -27,9 +27,9 @@ const ownStopS = 2;
 /** Removes what the agent has left. With `volumes`, also deletes the volumes that this node has created, with their data. */
 export async function clean(config: AgentConfig, { volumes }: { volumes: boolean }): Promise<void> {
   const [clock, log] = [systemClock, silentLog];
-  const files = createStateFiles(diskFiles, log, () => clock.now());
+  const files = new StateFiles(diskFiles, log, () => clock.now());
   const logFiles = new LogFiles(pathsOf(config.data_dir).processes, clock);
-  const starter = createProcessStarter({ dataDir: config.data_dir, clock, files, logs: logFiles });
+  const starter = new LocalStarter({ dataDir: config.data_dir, clock, files, logs: logFiles });
   await starter.endForgotten();
   const engines = listEngines(enginesOf(openDrivers({ config, clock, log, files, starter, logFiles })));
   const results = await Promise.allSettled(engines.map((engine) => empty(engine, volumes)));

@@ -6,7 +6,7 @@ import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { missingMountOf } from '#platform/system/fstab.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { currentRelease, linkRelease, ownRelease, startUnit } from '#platform/system/release.ts';
 import { createWatchdog, hasSystemd } from '#platform/system/systemd.ts';
 import { createLog } from '#platform/log.ts';
@@ -50,7 +50,7 @@ import { findCaddyUid, prepareCaddyUser } from '#agent/ingress/user.ts';
 import { hostChecks } from '#agent/ingress/host-checks.ts';
 import { handOnWaiting } from '#agent/ingress/listeners.ts';
 import { LogFiles } from './processes/log-file.ts';
-import { createProcessStarter } from './processes/supervisor.ts';
+import { LocalStarter } from './processes/supervisor.ts';
 import { isAgentUnit } from './processes/transient-units.ts';
 import { openMemoryFiles } from './secrets/memory.ts';
 import { installedProgram } from '#agent/network/sidecars/installed-build.ts';
@@ -89,10 +89,10 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const paths = pathsOf(config.data_dir);
   const { cluster, node, controller, caddy } = config;
   const ids = { clusterId: cluster.cluster_id, nodeId: node.node_id };
-  const files = createStateFiles(diskFiles, log, () => systemClock.now());
+  const files = new StateFiles(diskFiles, log, () => systemClock.now());
   const outputs = new LogFiles(paths.processes, systemClock);
   const startsUnits = config.process.systemd && isAgentUnit();
-  const starter = createProcessStarter({ dataDir: config.data_dir, clock: systemClock, files, logs: outputs, startsUnits });
+  const starter = new LocalStarter({ dataDir: config.data_dir, clock: systemClock, files, logs: outputs, startsUnits });
   const credentials = credentialsReader(config, files, systemClock);
   const controllers = controller && (await KnownControllers.open(config, files, log));
   const asking = controllers && {
@@ -275,7 +275,7 @@ async function goOn(thrown: unknown, { configFile, start }: NonNullable<Flags['j
   const config =
     start && !['aborted', 'invalid_argument'].includes(error.code) ? await readAgentConfig(configFile).catch(() => undefined) : undefined;
   // A damaged state file may be why it could not join.
-  const files = createStateFiles(diskFiles, { warn: (_fields, message) => say(message) }, () => systemClock.now());
+  const files = new StateFiles(diskFiles, { warn: (_fields, message) => say(message) }, () => systemClock.now());
   if (!config || !(await hasJoined(config, files, systemClock)) || (await runsAlready(config))) throw thrown;
   say(`${error.explain()}\nthis machine could not join again; its agent continues with the existing identity`);
   return config;

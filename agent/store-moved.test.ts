@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { pathsOf } from '#agent/config/config.ts';
 import { readStorePlace, writeStorePlace } from '#agent/store/persisted-state.ts';
@@ -14,7 +14,7 @@ import { TlsPin } from '#store/tls-pin.ts';
 
 test('the new address of a moved store is kept over restarts, until the configuration changes', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-agent-'));
-  const read = (configured: string[]) => readStorePlace(createStateFiles(diskFiles, new TestLog(), Date.now), pathsOf(dir), configured);
+  const read = (configured: string[]) => readStorePlace(new StateFiles(diskFiles, new TestLog(), Date.now), pathsOf(dir), configured);
   try {
     const configured = ['http://10.0.0.1:2379', 'http://10.0.0.2:2379'];
     assert.deepEqual(await read(configured), configured);
@@ -30,7 +30,7 @@ test('without its saved state, an agent configured with http still uses TLS', as
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-agent-'));
   const [plain, secure] = [['http://127.0.0.1:1'], ['https://127.0.0.1:1']];
   const log = new TestLog();
-  const interfaces = { log, files: createStateFiles(diskFiles, log, Date.now) };
+  const interfaces = { log, files: new StateFiles(diskFiles, log, Date.now) };
   const endpoints = async (): Promise<readonly string[]> => {
     const config = { data_dir: dir, cluster: { cluster_id: 'demo', endpoints: plain } } as unknown as AgentConfig;
     const { store, storeEndpoints } = await openOwnStore(config, () => Promise.reject(new Error('none')), undefined, interfaces);

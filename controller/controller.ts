@@ -4,7 +4,7 @@
 // Callers must: call `close`.
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
-import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import type { BasePorts, Files, KeyValue, Registries, Store } from '#platform/ports.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import { type Pass, Runner } from '#loop/runner.ts';
@@ -96,7 +96,7 @@ const conflictRetryMs = 1000;
 const soonestMs = 20;
 
 export async function createController(ports: ControllerPorts, config: ControllerConfig): Promise<Controller> {
-  const files = createStateFiles(ports.files, ports.log, () => ports.clock.now());
+  const files = new StateFiles(ports.files, ports.log, () => ports.clock.now());
   const identity = new StoreIdentity(files, config.clusterId, config.identityFile);
   await identity.load();
   // Fails at the start if the directory can't be written.

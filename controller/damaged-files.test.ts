@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { damages } from '#e2e/harness/damage.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { auditKey } from '#store/audit/chain.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { StoreIdentity } from './store/known-store.ts';
@@ -16,7 +16,7 @@ for (const [damage, breaks] of Object.entries(damages)) {
     const dir = await mkdtemp(join(tmpdir(), 'photoncloud-controller-'));
     const [known, key] = [join(dir, 'controller.json'), join(dir, 'audit.key')];
     try {
-      const files = createStateFiles(diskFiles, new TestLog(), Date.now);
+      const files = new StateFiles(diskFiles, new TestLog(), Date.now);
       const first = new StoreIdentity(files, 'demo', known);
       await first.load();
       assert.ok(first.trust({ revision: 100, meta: { uid: 'u', epoch: 3 }, history: 'absent' }).trusted);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { systemClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { createWatchdog } from '#platform/system/systemd.ts';
 import { createLog } from '#platform/log.ts';
 import { runMain } from '#platform/program/main.ts';
@@ -14,7 +14,7 @@ import { systemRandom } from '#platform/random.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
 import { asPhotonError } from '#model/core/errors.ts';
-import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { startChainWitness } from '#store/audit/chain-witness.ts';
@@ -65,10 +65,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
     clusterId: cluster.cluster_id,
     clock: systemClock,
     name: `controller ${hostname()}`,
-    key: await auditKey(
-      stateFile('audit')?.concat('.key'),
-      createStateFiles(diskFiles, log, () => systemClock.now()),
-    ),
+    key: await auditKey(stateFile('audit')?.concat('.key'), new StateFiles(diskFiles, log, () => systemClock.now())),
   };
   const audit = openAuditChain(chain);
   const chainWitness = startChainWitness(audit, chain);
@@ -158,7 +155,7 @@ async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log):
     return undefined;
   }
   const passphrase = await readPassphrase(process.env, api.passphrase_file);
-  return openCaDirectory({ caDir: api.ca_dir, clusterId: cluster.cluster_id, clock: systemClock, log, passphrase });
+  return CaDirectory.open({ caDir: api.ca_dir, clusterId: cluster.cluster_id, clock: systemClock, log, passphrase });
 }
 
 interface ApiParts extends Pick<ApiOptions, 'store' | 'audit' | 'authorities' | 'endpoints' | 'inspector' | 'neededImages'> {

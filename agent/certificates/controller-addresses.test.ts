@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { systemRandom } from '#platform/random.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
@@ -31,7 +31,7 @@ const third = 'https://127.0.0.3:8443';
 test('if the configured controller is dead, a node gets its certificate from one in the store, and remembers it', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'photoncloud-controllers-'));
   const log = new TestLog();
-  const files = createStateFiles(diskFiles, log, () => Date.now());
+  const files = new StateFiles(diskFiles, log, () => Date.now());
   const config = parseAgentConfig(
     `data_dir = "${directory}"
      cluster = { cluster_id = "demo", environment = "prod", endpoints = ["http://127.0.0.1:2"] }
@@ -79,7 +79,7 @@ test('if the configured controller is dead, a node gets its certificate from one
 test('a node whose certificate was revoked while it was offline gets a new one, although the store refuses it', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'photoncloud-refused-'));
   const log = new TestLog();
-  const files = createStateFiles(diskFiles, log, () => Date.now());
+  const files = new StateFiles(diskFiles, log, () => Date.now());
   const config = parseAgentConfig(
     `data_dir = "${directory}"
      cluster = { cluster_id = "demo", environment = "prod", endpoints = ["https://127.0.0.1:2"] }

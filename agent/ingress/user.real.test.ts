@@ -6,10 +6,10 @@ import { test } from 'node:test';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { pathsOf } from '#agent/config/config.ts';
-import { createProcessStarter } from '#agent/processes/supervisor.ts';
+import { LocalStarter } from '#agent/processes/supervisor.ts';
 import { configOf } from '#agent/testing/testbed.ts';
 import { caddyProcess, createCaddyAdmin, managedCaddy } from './caddy.ts';
 import { prepareCaddyUser } from './user.ts';
@@ -21,8 +21,8 @@ test('Caddy runs as a user of its own, with its previous files and a port below 
   chmodSync(dataDir, 0o700);
   const [paths, log] = [pathsOf(dataDir), new TestLog()];
   const config = configOf('node-1', { data_dir: dataDir, caddy: { ...configOf('node-1').caddy, user: `${uid}:${uid}` } });
-  const files = createStateFiles(diskFiles, log, Date.now);
-  const starter = createProcessStarter({ dataDir, files });
+  const files = new StateFiles(diskFiles, log, Date.now);
+  const starter = new LocalStarter({ dataDir, files });
   t.after(async () => {
     await starter.stop(caddyProcess, 'SIGTERM', 5);
     // Otherwise its exit code could be written after the directory is removed.

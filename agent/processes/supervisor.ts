@@ -11,7 +11,7 @@
 //   state file.
 // The caller must: run one agent per state directory, and cancel its subscriptions.
 import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process';
-import { createHash, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { closeSync, existsSync, fchownSync, lstatSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { constants as osConstants } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -42,6 +42,8 @@ import {
   processesWith,
   startedAtMs,
 } from '#platform/system/procfs.ts';
+import { KeyedMutex } from '#platform/keyed-mutex.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 
 /** Where the starter keeps the state and the logs of its processes. */
 export interface ProcessStarterOptions {
@@ -106,19 +108,6 @@ const killTimeoutMs = 10_000;
 const forgottenGraceMs = 5_000;
 const signalled = 128;
 
-/** The starter of a real machine. */
-export interface LocalStarter extends ProcessStarter {
-  /**
-   * Stops processes of this state directory whose state file is missing, as after the directory was emptied: they would keep their ports.
-   * Returns their names.
-   */
-  endForgotten(): Promise<string[]>;
-  /** Starts a process for a person. It has no state file, so that it is not listed, and `endForgotten` ends it. */
-  attach(spec: ProcessSpec): Promise<AttachedProcess>;
-  /** Returns the output of a process, from its file or from the journal; undefined if it has none. */
-  readLogs(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
-}
-
 /** A process whose input and output the agent passes on. */
 export interface AttachedProcess {
   child: ChildProcessWithoutNullStreams;
@@ -128,16 +117,12 @@ export interface AttachedProcess {
   end: () => Promise<void>;
 }
 
-/** Creates a starter, which also finds the processes that previous agents have started with this `dataDir`. */
-export function createProcessStarter(options: ProcessStarterOptions): LocalStarter {
-  return new Starter(options);
-}
-
 function asksForReplacement(pid: number): boolean {
   return kernelProcess(pid)?.title.startsWith(leavingTitle) ?? false;
 }
 
-class Starter implements LocalStarter {
+/** The starter of a real machine. It also finds the processes that previous agents have started with this `dataDir`. */
+export class LocalStarter implements ProcessStarter {
   readonly #dir: string;
   readonly #files: StateFiles;
   readonly #clock: Clock;
@@ -145,7 +130,8 @@ class Starter implements LocalStarter {
   readonly #logs: LogFiles;
   readonly #units: TransientUnits;
   readonly #startsUnits: boolean;
-  readonly #turns = new Map<string, Promise<unknown>>();
+  /** One operation at a time per name. */
+  readonly #turns = new KeyedMutex();
   /** Tokens of this agent's own children until their exit event: the exit code arrives shortly after the exit. */
   readonly #living = new Set<string>();
   /** The last exit of this agent's own children, by name. It is known here before it is on disk. */
@@ -165,6 +151,10 @@ class Starter implements LocalStarter {
     this.#startsUnits = options.startsUnits ?? false;
   }
 
+  /**
+   * Stops processes of this state directory whose state file is missing, as after the directory was emptied: they would keep their ports.
+   * Returns their names.
+   */
   async endForgotten(): Promise<string[]> {
     const forgotten = this.#forgotten();
     const tokens = new Map(forgotten.map(({ name, token }) => [token, name]));
@@ -176,6 +166,7 @@ class Starter implements LocalStarter {
     return [...tokens.values()].sort();
   }
 
+  /** Starts a process for a person. It has no state file, so that it is not listed, and `endForgotten` ends it. */
   async attach(spec: ProcessSpec): Promise<AttachedProcess> {
     const prepared = await this.#prepared(spec, {});
     const child = fork(prepared, ['pipe', 'pipe', 'pipe']) as ChildProcessWithoutNullStreams;
@@ -232,7 +223,7 @@ class Starter implements LocalStarter {
         expected: 'letters, digits, "-", "_" and "."',
       });
     }
-    return this.#turn(spec.name, async () => {
+    return this.#turns.take(spec.name, async () => {
       const previous = await this.#read(spec.name);
       if (previous) {
         const observed = this.#observed(previous);
@@ -245,7 +236,7 @@ class Starter implements LocalStarter {
   }
 
   async replace(spec: ProcessSpec, handOver: (launch: Launch) => Promise<void>): Promise<ObservedProcess> {
-    return this.#turn(spec.name, async () => {
+    return this.#turns.take(spec.name, async () => {
       const previous = await this.#read(spec.name);
       if (!previous || !this.#running(previous))
         throw new PhotonError('process_failed', `could not replace process ${spec.name}: it is not running`);
@@ -277,7 +268,7 @@ class Starter implements LocalStarter {
   }
 
   async signal(name: string, signal: string): Promise<void> {
-    await this.#turn(name, async () => {
+    await this.#turns.take(name, async () => {
       const state = await this.#read(name);
       if (state?.pid === undefined || !this.#running(state))
         throw new PhotonError('process_failed', `could not signal process ${name}: it is not running`);
@@ -303,7 +294,7 @@ class Starter implements LocalStarter {
   }
 
   async stop(name: string, signal: string, timeoutS: number): Promise<void> {
-    await this.#turn(name, async () => {
+    await this.#turns.take(name, async () => {
       const state = await this.#read(name);
       if (!state) return;
       if (state.pid !== undefined && this.#running(state) && timeoutS > 0) {
@@ -319,7 +310,7 @@ class Starter implements LocalStarter {
   }
 
   async remove(name: string): Promise<void> {
-    await this.#turn(name, async () => {
+    await this.#turns.take(name, async () => {
       const state = await this.#read(name);
       if (!state) return;
       if (this.#running(state))
@@ -341,6 +332,7 @@ class Starter implements LocalStarter {
     return source ? outputOfJournal(source) : outputOfFile(this.#file(name, 'log'), this.#file(name, 'log.1'));
   }
 
+  /** Returns the output of a process, from its file or from the journal; undefined if it has none. */
   async readLogs(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const source = await this.#journalOf(name);
     return source ? readJournal(source, query, this.#clock, signal) : this.#logs.read(name, query, signal);
@@ -400,27 +392,13 @@ class Starter implements LocalStarter {
     for (const tell of this.#subscribers) tell(name);
   }
 
-  /** Runs one operation at a time per name. */
-  #turn<T>(name: string, work: () => Promise<T>): Promise<T> {
-    const turn = (this.#turns.get(name) ?? Promise.resolve()).then(work, work);
-    const settled = turn.then(
-      () => undefined,
-      () => undefined,
-    );
-    this.#turns.set(name, settled);
-    void settled.then(() => {
-      if (this.#turns.get(name) === settled) this.#turns.delete(name);
-    });
-    return turn;
-  }
-
   #file(name: string, ending: string): string {
     return join(this.#dir, `${name}.${ending}`);
   }
 
   /** Process names are unique only within a state directory, but cgroups belong to the whole machine. */
   #group(name: string): string {
-    return `${createHash('sha256').update(this.#dir).digest('hex').slice(0, 12)}-${name}`;
+    return `${sha256Hex(this.#dir).slice(0, 12)}-${name}`;
   }
 
   #write(state: StateFile): Promise<void> {
@@ -432,7 +410,7 @@ class Starter implements LocalStarter {
    * process.
    */
   async #peek(name: string): Promise<StateFile | undefined> {
-    if (!this.#turns.has(name)) return this.#turn(name, () => this.#read(name));
+    if (!this.#turns.isTaken(name)) return this.#turns.take(name, () => this.#read(name));
     const state = await this.#stored(name);
     return state?.pid === undefined ? state?.previous : state;
   }
@@ -614,7 +592,7 @@ class Starter implements LocalStarter {
       };
       this.#ends.set(name, { token, ...end });
       this.#living.delete(token);
-      const record = this.#turn(name, async () => {
+      const record = this.#turns.take(name, async () => {
         const current = await this.#read(name);
         if (current?.token === token) await this.#write({ ...current, ...end });
       });

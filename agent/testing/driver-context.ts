@@ -2,10 +2,10 @@
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { DriverContext } from '#agent/core/driver.ts';
 import { LogFiles } from '#agent/processes/log-file.ts';
-import { createProcessStarter } from '#agent/processes/supervisor.ts';
+import { LocalStarter } from '#agent/processes/supervisor.ts';
 import { silentLog as log } from '#platform/silent-log.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { systemClock as clock } from '#platform/time/clock.ts';
 import { configOf } from './testbed.ts';
 
@@ -23,7 +23,7 @@ interface Place {
 export function driverContextOf({ clusterId, dataDir, docker, nodeId, startsUnits = false }: Place): DriverContext {
   const usual = configOf(nodeId, { data_dir: dataDir });
   const config = { ...usual, cluster: { ...usual.cluster, cluster_id: clusterId }, docker: { ...usual.docker, ...docker } };
-  const files = createStateFiles(diskFiles, log, () => clock.now());
+  const files = new StateFiles(diskFiles, log, () => clock.now());
   const logFiles = new LogFiles(pathsOf(dataDir).processes, clock);
-  return { config, clock, log, files, logFiles, starter: createProcessStarter({ dataDir, clock, files, logs: logFiles, startsUnits }) };
+  return { config, clock, log, files, logFiles, starter: new LocalStarter({ dataDir, clock, files, logs: logFiles, startsUnits }) };
 }

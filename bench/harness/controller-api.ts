@@ -10,7 +10,7 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type Authorities, saveAuthorities } from '#pki/ca/authority.ts';
-import { openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { generateKey } from '#pki/x509/keys.ts';
@@ -49,7 +49,7 @@ export async function withApi<T>(authorities: Authorities, use: (api: RunningApi
   await saveAuthorities(caDir, authorities);
   await addMasterKey(store, clusterId, caDir);
   const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId };
-  const caDirectory = await openCaDirectory({ ...ports, caDir });
+  const caDirectory = await CaDirectory.open({ ...ports, caDir });
   const audit = openAuditChain({ ...ports, name: 'bench', key: await auditKey(undefined) });
   const api = await createApi({ ...ports, authorities: caDirectory, audit, listen: '127.0.0.1:0', endpoints: () => etcd.endpoints });
   try {

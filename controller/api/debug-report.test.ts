@@ -10,7 +10,7 @@ import { timestamp } from '#model/core/time.ts';
 import { createSigner, reportDebug, reportVolume, type SignerOptions } from '#api/signer-client.ts';
 import { mostImages } from '#api/protocol.ts';
 import { type Authorities, createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
-import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -36,7 +36,7 @@ before(async () => {
   authorities = createAuthorities({ clusterId, now: Date.now() });
   await saveAuthorities(dir, authorities);
   const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId };
-  caDirectory = await openCaDirectory({ ...ports, caDir: dir });
+  caDirectory = await CaDirectory.open({ ...ports, caDir: dir });
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
   await put(keyOf(clusterId, 'assignment', 'node-1', 'web', 'web-0'), {});
   await put(keyOf(clusterId, 'assignment', 'node-2', 'web', 'web-1'), {});

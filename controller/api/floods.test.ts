@@ -17,7 +17,7 @@ import type { WaitingMachine } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type Authorities, createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
-import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { readItems } from '#api/agent-client.ts';
 import { relayPath } from '#api/agent-protocol.ts';
 import { issueLeaf, selfSigned } from '#pki/ca/issue.ts';
@@ -40,7 +40,7 @@ before(async () => {
   authorities = createAuthorities({ clusterId, now: Date.now() });
   await saveAuthorities(dir, authorities);
   const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId };
-  caDirectory = await openCaDirectory({ ...ports, caDir: dir });
+  caDirectory = await CaDirectory.open({ ...ports, caDir: dir });
   const cluster = { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) };
   await put(keyOf(clusterId, 'cluster'), cluster);
   const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });

@@ -19,7 +19,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { JoinToken } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { firstRecord } from '#pki/ca/authority-record.ts';
 import { type Authorities, createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { fingerprintSha256, readCertificate, readCertificates } from '#pki/x509/certificate.ts';
@@ -122,7 +122,7 @@ describe('the API for machines', () => {
     dir = await mkdtemp(join(tmpdir(), 'photoncloud-api-'));
     authorities = createAuthorities({ clusterId, now: Date.now() });
     await saveAuthorities(dir, authorities);
-    caDirectory = await openCaDirectory({ caDir: dir, clusterId, clock: systemClock, log });
+    caDirectory = await CaDirectory.open({ caDir: dir, clusterId, clock: systemClock, log });
     await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
     await put(keyOf(clusterId, 'assignment', 'node-1', 'iam', 'iam-0-a'), {});
     api = await start();
@@ -522,7 +522,7 @@ describe('the API for machines', () => {
       const retired = createAuthorities({ clusterId, now: Date.now() - dayMs });
       await saveAuthorities(dir, retired);
       const record = firstRecord([retired, authorities], authorities.issuing.caId, Date.now());
-      const own = await openCaDirectory({ caDir: dir, clusterId, clock: systemClock, log });
+      const own = await CaDirectory.open({ caDir: dir, clusterId, clock: systemClock, log });
       const key = keyOf(clusterId, 'ca');
       const before = await recordAt(key);
       await put(key, record);

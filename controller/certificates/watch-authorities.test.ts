@@ -9,7 +9,7 @@ import { silentLog } from '#platform/silent-log.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type Authorities, createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { AuthorityWatch } from './watch-authorities.ts';
@@ -37,7 +37,7 @@ class Bed {
     dirs.push(caDir);
     for (const one of generations) await saveAuthorities(caDir, one);
     const ports = { clusterId, clock: this.clock, log: silentLog };
-    const authorities = await openCaDirectory({ ...ports, caDir });
+    const authorities = await CaDirectory.open({ ...ports, caDir });
     directories.push(authorities);
     const authorityWatch = new AuthorityWatch({ ...ports, store: this.store, authorities });
     return async () => {

@@ -17,7 +17,7 @@ import { type KeysContext, rotateKey, splitNewKey, unsealKey } from '#ops/secret
 import { clusterStatus } from '#ops/explain/status.ts';
 import { collect, putAs } from '#ops/testing/context.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
-import { openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf, issueStoreCertificate } from '#pki/ca/issue.ts';
 import { MasterKeyFiles, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { generateKey } from '#pki/x509/keys.ts';
@@ -52,7 +52,7 @@ async function bed(t: TestContext) {
   const all = async (prefix: string): Promise<string[]> => (await store.list(prefix)).kvs.map(({ value }) => value);
   const start = async (...caDirs: string[]): Promise<void> => {
     for (const caDir of caDirs) {
-      const directory = await openCaDirectory({ ...ports, caDir, passphrase });
+      const directory = await CaDirectory.open({ ...ports, caDir, passphrase });
       const own = { ...ports, store: hooked, authorities: directory, listen: '127.0.0.1:0', endpoints: () => ['http://127.0.0.1:1'] };
       const api = await createApi({ ...own, audit: openAuditChain({ ...own, name: 'test', key: await auditKey(undefined) }) });
       const url = `https://127.0.0.1:${api.address.port}`;

@@ -20,7 +20,7 @@ import { timestamp } from '#model/core/time.ts';
 import { type Secrets, withSecrets } from '#ops/core/secret-values.ts';
 import { opContext } from '#ops/testing/context.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
-import { type CaDirectory, openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { PersonRole } from '#plan/access/person.ts';
@@ -52,7 +52,7 @@ before(async () => {
   dir = await ownDirectory('run', 'api');
   await saveAuthorities(dir, authorities);
   await addMasterKey(store, clusterId, dir);
-  caDirectory = await openCaDirectory({ ...ports, caDir: dir });
+  caDirectory = await CaDirectory.open({ ...ports, caDir: dir });
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
   const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });
   api = await createApi({

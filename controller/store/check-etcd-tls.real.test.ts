@@ -10,7 +10,7 @@ import { startEtcd } from '#e2e/harness/etcd.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { generationFacts, recordsOf } from '#pki/ca/authority-record.ts';
 import { EtcdTlsCheck } from './check-etcd-tls.ts';
@@ -23,7 +23,7 @@ test('etcd accepts the next CA after a start with its root; a store without TLS 
   const previous = certificates.authorities;
   const next = createAuthorities({ clusterId, now: Date.now() });
   for (const one of [previous, next]) await saveAuthorities(caDir, one);
-  const authorities = await openCaDirectory({ caDir, clusterId, clock: systemClock, log: silentLog });
+  const authorities = await CaDirectory.open({ caDir, clusterId, clock: systemClock, log: silentLog });
   const both = {
     authorities: [...recordsOf(generationFacts(previous), 'signing', 0), ...recordsOf(generationFacts(next), 'published', 0)],
   };

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
-import { openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { firstRecord } from '#pki/ca/authority-record.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { TestLog } from '#store/testing/helpers.ts';
@@ -17,7 +17,7 @@ test('a controller shows the store a certificate of the signing CA; if that is u
   const [one, other] = [0, 1].map(() => createAuthorities({ clusterId: 'demo', now: clock.now() }));
   assert.ok(one && other);
   for (const generation of [one, other]) await saveAuthorities(caDir, generation);
-  const authorities = await openCaDirectory({ caDir, clusterId: 'demo', clock, log: new TestLog() });
+  const authorities = await CaDirectory.open({ caDir, clusterId: 'demo', clock, log: new TestLog() });
   try {
     const identity = storeIdentity({ authorities, clusterId: 'demo', clock });
     const shown = () => new X509Certificate(identity().cert ?? '');

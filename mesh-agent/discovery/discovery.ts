@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { contain } from '#platform/exceptions.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import type { TargetSpec } from '#model/network/call-target.ts';
 import type { CallTarget, ClusterMeta, InstancePort, MTLSPolicy, RevokedCertificate, ServiceInstance } from '#model/core/generated.ts';
@@ -112,7 +112,7 @@ export class Discovery {
   constructor(options: DiscoveryOptions) {
     const { clusterId } = options;
     this.#options = options;
-    this.#files = createStateFiles(diskFiles, options.log, () => options.clock.now());
+    this.#files = new StateFiles(diskFiles, options.log, () => options.clock.now());
     this.#openedAt = options.clock.monotonic();
     this.#base = new Records({
       ...options,

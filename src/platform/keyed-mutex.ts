@@ -4,6 +4,11 @@
 export class KeyedMutex {
   readonly #last = new Map<string, Promise<void>>();
 
+  /** Checks whether a call with this key runs or waits. */
+  isTaken(key: string): boolean {
+    return this.#last.has(key);
+  }
+
   async take<T>(key: string, run: () => Promise<T>): Promise<T> {
     const before = this.#last.get(key);
     const result = (before ?? Promise.resolve()).then(run);

@@ -7,12 +7,12 @@ import { damages } from '#e2e/harness/damage.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { createProcessEngine } from './engine.ts';
-import { createProcessStarter } from '#agent/processes/supervisor.ts';
+import { LocalStarter } from '#agent/processes/supervisor.ts';
 
 let dataDir = '';
 before(async () => {
@@ -22,8 +22,8 @@ after(() => rmSync(dataDir, { recursive: true }));
 
 /** The engine of another run of the agent. */
 function nextRun(): { engine: Engine; broken: () => string[] } {
-  const files = createStateFiles(diskFiles, new TestLog(), Date.now);
-  const starter = createProcessStarter({ dataDir, files });
+  const files = new StateFiles(diskFiles, new TestLog(), Date.now);
+  const starter = new LocalStarter({ dataDir, files });
   const engine = createProcessEngine({ clusterId: 'pt', nodeId: 'node-1', dataDir, starter, files });
   return { engine, broken: () => files.takeBroken().map(({ path }) => path) };
 }

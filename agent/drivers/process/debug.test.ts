@@ -5,22 +5,22 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { createProcessStarter, type LocalStarter } from '#agent/processes/supervisor.ts';
+import { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { DebugRequest } from '#api/debug-protocol.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { findProcess } from './debug.ts';
 import type { DebugRun } from '#agent/core/driver.ts';
 
 let dir: string;
 let starter: LocalStarter;
-const files = createStateFiles(diskFiles, silentLog, () => 0);
+const files = new StateFiles(diskFiles, silentLog, () => 0);
 
 before(async () => {
   dir = await ownDirectory('run', 'debug');
   mkdirSync(join(dir, 'app'));
-  starter = createProcessStarter({ dataDir: dir, files });
+  starter = new LocalStarter({ dataDir: dir, files });
   const labels = { service: 'web', instance: 'web-0' };
   const app = { name: 'app-web-0', command: process.execPath, args: ['-e', 'setInterval(() => undefined, 1000)'], cwd: join(dir, 'app') };
   await starter.start({ ...app, env: { COLOUR: 'blue' }, labels, isApp: true }, { PASSWORD: 'secret' });
@@ -77,7 +77,7 @@ test('a terminal has the size of the client, follows it, and passes the exit cod
 
 test('the next agent ends a command that the previous one has left', async () => {
   const { ended } = await start({ command: ['sleep', '1000'] });
-  const [left, ...others] = await createProcessStarter({ dataDir: dir, files }).endForgotten();
+  const [left, ...others] = await new LocalStarter({ dataDir: dir, files }).endForgotten();
   assert.match(left ?? '', /^debug-/);
   assert.deepEqual(others, []);
   assert.equal(await ended, 143);

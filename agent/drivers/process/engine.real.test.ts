@@ -8,17 +8,17 @@ import { test } from 'node:test';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { assignmentOf, configOf } from '#agent/testing/testbed.ts';
 import { createProcessEngine } from './engine.ts';
 import { ServiceUsers } from '#agent/processes/service-users.ts';
-import { createProcessStarter } from '#agent/processes/supervisor.ts';
+import { LocalStarter } from '#agent/processes/supervisor.ts';
 
 test('limits and user apply from the first instruction', async (t) => {
   const dataDir = await ownDirectory('run', 'process');
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
+  const starter = new LocalStarter({ dataDir, files: new StateFiles(diskFiles, new TestLog(), Date.now) });
   const script = 'id -u; x=$(head -c 200000000 /dev/zero | tr "\\0" a); echo "${#x}"';
   const limits = { memoryBytes: 32 * 2 ** 20, cpuMillicores: 500, uid: 65_534, gid: 65_534, isApp: true };
   await starter.start({ name: 'limited', command: '/bin/sh', args: ['-c', script], env: {}, ...limits });
@@ -35,7 +35,7 @@ test('limits and user apply from the first instruction', async (t) => {
 test('each service runs as a user of its own, and can read neither files of another service nor those of the agent', async (t) => {
   const dataDir = await ownDirectory('run', 'users');
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const files = createStateFiles(diskFiles, new TestLog(), Date.now);
+  const files = new StateFiles(diskFiles, new TestLog(), Date.now);
   const path = join(dataDir, 'state/users.json');
   const assignments = ['one', 'two'].map((service) => assignmentOf(service, { service, run: { driver: 'process', command: ['/app'] } }));
   const choose = () => new ServiceUsers({ config: configOf('node-1'), files, path, uid: 0 }).choose(assignments);
@@ -46,7 +46,7 @@ test('each service runs as a user of its own, and can read neither files of anot
     nodeId: 'node-1',
     dataDir,
     files,
-    starter: createProcessStarter({ dataDir, files }),
+    starter: new LocalStarter({ dataDir, files }),
   });
   const shared = join(dataDir, 'shared');
   mkdirSync(shared);
@@ -75,7 +75,7 @@ test('each service runs as a user of its own, and can read neither files of anot
 test('a health check runs as the user of the app and within its limits', async (t) => {
   const dataDir = await ownDirectory('run', 'check');
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
+  const starter = new LocalStarter({ dataDir, files: new StateFiles(diskFiles, new TestLog(), Date.now) });
   const limits = { memoryBytes: 32 * 2 ** 20, uid: 65_534, gid: 65_534, isApp: true };
   const spec = { name: 'checked', command: '/bin/sleep', args: ['600'], env: {}, ...limits };
   const { pid } = await starter.start(spec);
@@ -97,7 +97,7 @@ test('a health check runs as the user of the app and within its limits', async (
 test('the variables of an app with limits run no code as root', async (t) => {
   const dataDir = await ownDirectory('run', 'variables');
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
+  const starter = new LocalStarter({ dataDir, files: new StateFiles(diskFiles, new TestLog(), Date.now) });
   const traces = join(dataDir, 'traces');
   mkdirSync(traces);
   chmodSync(traces, 0o777);
@@ -133,7 +133,7 @@ test('an app, a task, a check and a shell gain nothing from a setuid program, an
     rmSync(dataDir, { recursive: true });
   });
   process.setgroups?.([4242]);
-  const starter = createProcessStarter({ dataDir, files: createStateFiles(diskFiles, new TestLog(), Date.now) });
+  const starter = new LocalStarter({ dataDir, files: new StateFiles(diskFiles, new TestLog(), Date.now) });
   const id = join(dataDir, 'id');
   copyFileSync('/usr/bin/id', id);
   chmodSync(id, 0o4755);

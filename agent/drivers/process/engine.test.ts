@@ -23,7 +23,7 @@ import { demoAppPath } from '#e2e/harness/images.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { freePort, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import type { Launch, ProcessSpec, UnitSpec } from '#platform/ports.ts';
 import { healthOf } from '#model/apps/defaults.ts';
@@ -35,7 +35,7 @@ import { openProcessDriver } from './driver.ts';
 import { isAlive, processesNaming, processesWith } from '#platform/system/procfs.ts';
 import { createProber } from '#agent/apps/health/probe.ts';
 import { createProcessEngine } from './engine.ts';
-import { createProcessStarter } from '#agent/processes/supervisor.ts';
+import { LocalStarter } from '#agent/processes/supervisor.ts';
 import { starterConformance } from '#agent/testing/starter.conformance.ts';
 
 let dataDir: string;
@@ -51,8 +51,8 @@ after(async () => {
   rmSync(dataDir, { recursive: true });
 });
 
-const files = createStateFiles(diskFiles, new TestLog(), Date.now);
-const starter = () => createProcessStarter({ dataDir, files });
+const files = new StateFiles(diskFiles, new TestLog(), Date.now);
+const starter = () => new LocalStarter({ dataDir, files });
 const shell = (name: string, script: string): ProcessSpec => ({ name, command: '/bin/sh', args: ['-c', script], env: {} });
 const engine = (nodeId: string) => createProcessEngine({ clusterId: 'pt', nodeId, dataDir, starter: starter(), files });
 
@@ -152,10 +152,10 @@ describe('processes', () => {
     // The "agent" has a listening socket, an open file and an inherited one while it starts the process, and is then killed.
     writeFileSync(
       script,
-      `import { createServer } from 'node:net'; import { openSync } from 'node:fs'; import { createProcessStarter } from ${JSON.stringify(module)};
-       import { createStateFiles } from ${JSON.stringify(kept)}; import { diskFiles } from ${JSON.stringify(disk)};
+      `import { createServer } from 'node:net'; import { openSync } from 'node:fs'; import { LocalStarter } from ${JSON.stringify(module)};
+       import { StateFiles } from ${JSON.stringify(kept)}; import { diskFiles } from ${JSON.stringify(disk)};
        openSync('/proc/version', 'r'); createServer().listen(0, async () => {
-         const made = await createProcessStarter({ dataDir: ${JSON.stringify(dataDir)}, files: createStateFiles(diskFiles, console, Date.now) }).start({ name: 'outlive', command: 'sleep', args: ['600'], env: { A: 'b' } });
+         const made = await new LocalStarter({ dataDir: ${JSON.stringify(dataDir)}, files: new StateFiles(diskFiles, console, Date.now) }).start({ name: 'outlive', command: 'sleep', args: ['600'], env: { A: 'b' } });
          process.stdout.write(made.pid + ' '); setInterval(() => {}, 1000); });`,
     );
     const inherited = openSync(script, 'r');
@@ -246,11 +246,11 @@ describe('processes', () => {
   it('ends its own processes whose state files are lost, and no others', async () => {
     const kept = await starter().start(shell('kept', 'sleep 600'));
     const emptied = mkdtempSync(join(tmpdir(), 'photoncloud-emptied-'));
-    const { pid, startTime } = await createProcessStarter({ dataDir: emptied, files }).start(shell('lost', 'sleep 600 & sleep 601'));
+    const { pid, startTime } = await new LocalStarter({ dataDir: emptied, files }).start(shell('lost', 'sleep 600 & sleep 601'));
     rmSync(join(emptied, 'processes'), { recursive: true });
     assert.deepEqual(await starter().endForgotten(), []);
     assert.ok(isAlive(pid, startTime));
-    assert.deepEqual(await createProcessStarter({ dataDir: emptied, files }).endForgotten(), ['lost']);
+    assert.deepEqual(await new LocalStarter({ dataDir: emptied, files }).endForgotten(), ['lost']);
     assert.deepEqual([isAlive(pid, startTime), isAlive(kept.pid, kept.startTime)], [false, true]);
     await starter().stop('kept', 'SIGKILL', 0);
     await starter().remove('kept');
@@ -259,12 +259,12 @@ describe('processes', () => {
 
   it('waits for a process that frees its memory, and so has lost its token', async () => {
     const emptied = await ownDirectory('run', 'emptied');
-    const large = createProcessStarter({ dataDir: emptied, files });
+    const large = new LocalStarter({ dataDir: emptied, files });
     const args = ['if=/dev/zero', 'of=/dev/null', 'bs=1G', 'status=progress'];
     const { pid, startTime } = await large.start({ name: 'large', command: 'dd', args, env: {} });
     await waitFor('its first block', async () => (await large.output('large')).text !== '');
     rmSync(join(emptied, 'processes'), { recursive: true });
-    await createProcessStarter({ dataDir: emptied, files }).endForgotten();
+    await new LocalStarter({ dataDir: emptied, files }).endForgotten();
     assert.equal(isAlive(pid, startTime), false);
     rmSync(emptied, { recursive: true });
   });
@@ -360,7 +360,7 @@ describe('processes', () => {
   });
 
   it('does not start a process whose limits cannot be set', async () => {
-    const without = createProcessStarter({ dataDir, files, cgroupRoot: join(dataDir, 'no-cgroups') });
+    const without = new LocalStarter({ dataDir, files, cgroupRoot: join(dataDir, 'no-cgroups') });
     await assert.rejects(without.start({ ...shell('unlimited', 'sleep 1'), memoryBytes: 1_000_000 }), (error: PhotonError) => {
       assert.equal(error.code, 'process_failed');
       assert.match(error.explain(), /limits.*lacks the cgroup controller memory.*resources/);

@@ -10,7 +10,7 @@ import { createProcessEngine } from '#agent/drivers/process/engine.ts';
 import { usageOfProcesses } from '#agent/drivers/process/usage.ts';
 import { defaultPath } from '#agent/processes/launch.ts';
 import { LogFiles } from '#agent/processes/log-file.ts';
-import { createProcessStarter, type LocalStarter } from '#agent/processes/supervisor.ts';
+import { LocalStarter } from '#agent/processes/supervisor.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
 import type { Engine, ProcessStarter, UnitSpec } from '#platform/ports.ts';
@@ -26,7 +26,7 @@ export function openWasiDriver({ clock, config, files }: DriverContext): Driver 
   // In the agent's own directory, the driver process would adopt these processes.
   const dataDir = join(config.data_dir, 'wasi');
   const logs = new LogFiles(pathsOf(dataDir).processes, clock);
-  const starter = createProcessStarter({ dataDir, clock, files, logs });
+  const starter = new LocalStarter({ dataDir, clock, files, logs });
   const ids = { clusterId: config.cluster.cluster_id, nodeId: config.node.node_id };
   const ceiling = config.policy.host_access;
   const processes = createProcessEngine({

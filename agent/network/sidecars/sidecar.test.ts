@@ -9,7 +9,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { createStateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import { sidecarConfig } from '#plan/loops/node/testing/fixtures.ts';
 import { adminSocket, createSidecarAdmin, MeshStore, sidecarProcess } from './sidecar.ts';
 import { pathsOf } from '#agent/config/config.ts';
@@ -139,7 +139,7 @@ function store(bed = new Bed()) {
   const paths = pathsOf('/data/node-1');
   const mesh = new MeshStore({
     files: ports.files,
-    stateFiles: createStateFiles(ports.files, silentLog, () => 0),
+    stateFiles: new StateFiles(ports.files, silentLog, () => 0),
     paths,
     bundle: new TrustBundle(ports.files, paths.bundle),
     clock: bed.clock,

@@ -3,7 +3,7 @@
 // can share a machine, like two agents on one Docker engine.
 import { PhotonError } from '#model/core/errors.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
-import { createStateFiles, type StateFiles } from '#platform/system/state-files.ts';
+import { StateFiles } from '#platform/system/state-files.ts';
 import type {
   CaddyAdmin,
   Clock,
@@ -111,7 +111,7 @@ export class SimulatedHost implements SimulatedMachine {
   ports(identity: { clusterId: string; nodeId: string; dataDir: string }): SimulatedPorts {
     const life = new Life();
     const processes = this.processes.starter(life);
-    const files = createStateFiles(this.files.port(this.gate, life), { warn: () => undefined }, () => this.clock.now());
+    const files = new StateFiles(this.files.port(this.gate, life), { warn: () => undefined }, () => this.clock.now());
     const checkPort = (publish: { addr: string; port: number }): Promise<void> => this.#checkPort(publish);
     const ofProcesses = createProcessEngine({ ...identity, starter: processes, files, checkPort });
     const existing = new ExistingUnits({ ...identity, files, clock: this.clock, systemd: this.systemd.port(life, checkPort) });

@@ -6,7 +6,7 @@ import { after, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { type CaDirectory, openCaDirectory } from './ca-directory.ts';
+import { CaDirectory } from './ca-directory.ts';
 import { type Authorities, createAuthorities, saveAuthorities } from './authority.ts';
 import { firstRecord, generationFacts, recordsOf } from './authority-record.ts';
 
@@ -23,7 +23,7 @@ async function opened(...generations: Authorities[]): Promise<{ caDir: string; d
   const caDir = await mkdtemp(join(tmpdir(), 'photoncloud-ca-'));
   dirs.push(caDir);
   for (const one of generations) await saveAuthorities(caDir, one);
-  const directory = await openCaDirectory({ caDir, clusterId, clock, log: silentLog });
+  const directory = await CaDirectory.open({ caDir, clusterId, clock, log: silentLog });
   let changes = 0;
   directory.onChange(() => changes++);
   return { caDir, directory, changes: () => changes };

@@ -15,30 +15,6 @@ const rereadMs = 3000;
 /** Limit of the controller's own record. */
 const maxListedIds = 16;
 
-/** The generations on disk, combined with the store's record of which one signs and which are trusted. */
-export interface CaDirectory {
-  /** Of secrets. */
-  readonly masterKeys: MasterKeyFiles;
-  /** The CA that signs. Throws `store_unreachable` before the first `apply`, and `store_foreign` if the directory lacks its key. */
-  signing(): Authority;
-  /** The trusted roots that the directory has, in one PEM; never empty. Throws as `signing` does. */
-  bundlePem(): string;
-  /** The intermediate certificates between the authority's certificates and its root, in PEM. */
-  chainPem(authority: Authority): string;
-  rootOf(authority: Authority): RootAuthority;
-  /** Ids of the issuing CAs with a key in the directory; at most the newest 16. */
-  caIds(): string[];
-  /** All generations in the directory, oldest first. */
-  generations(): readonly Authorities[];
-  /** The generations with a trusted root. Throws as `signing` does. */
-  trusted(): readonly Authorities[];
-  /** Takes the store's record. Undefined means that there is none, so that no CA signs. */
-  apply(record: CertificateAuthorities | undefined): void;
-  /** Called when a result above may have changed. */
-  onChange(handler: () => void): { cancel(): void };
-  close(): void;
-}
-
 /** `caDir` has one subdirectory for each generation. */
 export interface CaDirectoryOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'> {
   caDir: string;
@@ -46,14 +22,9 @@ export interface CaDirectoryOptions extends Pick<ClusterPorts, 'clock' | 'cluste
   passphrase?: string | undefined;
 }
 
-/** Throws `invalid_config` if the directory has no usable generation. */
-export async function openCaDirectory(options: CaDirectoryOptions): Promise<CaDirectory> {
-  const directory = new PolledCaDirectory(options);
-  await directory.open();
-  return directory;
-}
-
-class PolledCaDirectory implements CaDirectory {
+/** The generations on disk, combined with the store's record of which one signs and which are trusted. */
+export class CaDirectory {
+  /** Of secrets. */
   readonly masterKeys: MasterKeyFiles;
   readonly #options: CaDirectoryOptions;
   readonly #handlers = new Set<() => void>();
@@ -64,17 +35,21 @@ class PolledCaDirectory implements CaDirectory {
   #timer: Timer | undefined;
   #closed = false;
 
-  constructor(options: CaDirectoryOptions) {
+  private constructor(options: CaDirectoryOptions) {
     this.#options = options;
     this.masterKeys = new MasterKeyFiles(options.caDir, options.passphrase);
   }
 
-  async open(): Promise<void> {
-    const refusals = await this.#read();
-    if (this.#generations.length === 0) throw refusals[0] ?? noGeneration(this.#options.caDir);
-    this.#scheduleRead();
+  /** Reads the directory. Throws `invalid_config` if it has no usable generation. */
+  static async open(options: CaDirectoryOptions): Promise<CaDirectory> {
+    const directory = new CaDirectory(options);
+    const refusals = await directory.#read();
+    if (directory.#generations.length === 0) throw refusals[0] ?? noGeneration(options.caDir);
+    directory.#scheduleRead();
+    return directory;
   }
 
+  /** Returns the CA that signs. Throws `store_unreachable` before the first `apply`, and `store_foreign` if the directory lacks its key. */
   signing(): Authority {
     const { authorities } = this.#storeRecord();
     const named = signingCa({ authorities });
@@ -83,10 +58,12 @@ class PolledCaDirectory implements CaDirectory {
     return found.issuing;
   }
 
+  /** Returns the trusted roots that the directory has, in one PEM; never empty. Throws as `signing` does. */
   bundlePem(): string {
     return [...new Set(this.trusted().map(({ root }) => root.certPem))].join('');
   }
 
+  /** Returns the generations with a trusted root. Throws as `signing` does. */
   trusted(): readonly Authorities[] {
     const ids = new Set(trustedRoots(this.#storeRecord()).map(({ ca_id }) => ca_id));
     const found = this.#generations.filter(({ root }) => ids.has(root.caId));
@@ -94,6 +71,7 @@ class PolledCaDirectory implements CaDirectory {
     return found;
   }
 
+  /** Returns the intermediate certificates between the authority's certificates and its root, in PEM. */
   chainPem(authority: Authority): string {
     return authority.certPem;
   }
@@ -104,20 +82,24 @@ class PolledCaDirectory implements CaDirectory {
     return found.root;
   }
 
+  /** Returns the ids of the issuing CAs with a key in the directory; at most the newest 16. */
   caIds(): string[] {
     return this.#generations.map(({ issuing }) => issuing.caId).slice(-maxListedIds);
   }
 
+  /** Returns all generations in the directory, oldest first. */
   generations(): readonly Authorities[] {
     return this.#generations;
   }
 
+  /** Takes the store's record. Undefined means that there is none, so that no CA signs. */
   apply(record: CertificateAuthorities | undefined): void {
     const same = JSON.stringify(record) === JSON.stringify(this.#record);
     this.#record = record;
     if (!same) this.#notify();
   }
 
+  /** Calls the handler when a result above may have changed. */
   onChange(handler: () => void): { cancel(): void } {
     const own = (): void => handler();
     this.#handlers.add(own);

@@ -7,7 +7,7 @@ import { damages } from '#e2e/harness/damage.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { diskFiles, fileError } from './files.ts';
-import { asJson, createStateFiles } from './state-files.ts';
+import { asJson, StateFiles } from './state-files.ts';
 
 let dir = '';
 before(async () => {
@@ -15,7 +15,7 @@ before(async () => {
 });
 after(() => rm(dir, { recursive: true }));
 
-const kept = (files = diskFiles) => createStateFiles(files, new TestLog(), () => 7);
+const kept = (files = diskFiles) => new StateFiles(files, new TestLog(), () => 7);
 
 for (const [damage, breaks] of Object.entries(damages)) {
   test(`${damage} in the place of a file: it is set aside, reported once, and rebuilt`, async () => {

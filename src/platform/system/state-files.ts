@@ -4,16 +4,7 @@
 import { asPhotonError } from '#model/core/errors.ts';
 import type { BrokenFile } from '#plan/core/event.ts';
 import type { Files, Log } from '#platform/ports.ts';
-
-/** `Files` that treats a damaged file as missing, and reports it through `takeBroken`. */
-export interface StateFiles extends Files {
-  /** `parse` throws or returns undefined if the text is damaged. `rebuild` returns the content that the file should have had. */
-  readAs<T>(path: string, parse: (text: string) => T | undefined, rebuild?: () => Promise<T | undefined>): Promise<T | undefined>;
-  /** Renames and reports a damaged file that the caller reads or writes by other means. */
-  setAside(path: string, problem: string): Promise<void>;
-  /** Files that were set aside since the last call. */
-  takeBroken(): BrokenFile[];
-}
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 
 /** Errors of the file itself, not of the disk or the process: a retry would fail as well. */
 const damageCodes: ReadonlySet<string | undefined> = new Set(['EISDIR', 'EACCES', 'EPERM', 'ELOOP', 'EIO', 'EUCLEAN']);
@@ -25,12 +16,8 @@ function codeOf(thrown: unknown): string | undefined {
 /** For `readAs`. */
 export const asJson = (text: string): unknown => JSON.parse(text);
 
-/** `now`: wall clock, ms. */
-export function createStateFiles(files: Files, log: Pick<Log, 'warn'>, now: () => number): StateFiles {
-  return new DamageTolerantFiles(files, log, now);
-}
-
-class DamageTolerantFiles implements StateFiles {
+/** `Files` that treats a damaged file as missing, and reports it through `takeBroken`. */
+export class StateFiles implements Files {
   readonly #files: Files;
   readonly #log: Pick<Log, 'warn'>;
   readonly #now: () => number;
@@ -38,6 +25,7 @@ class DamageTolerantFiles implements StateFiles {
   /** Files that could not be renamed, so that each is reported once. */
   readonly #stuck = new Set<string>();
 
+  /** `now`: wall clock, ms. */
   constructor(files: Files, log: Pick<Log, 'warn'>, now: () => number) {
     this.#files = files;
     this.#log = log;
@@ -48,6 +36,7 @@ class DamageTolerantFiles implements StateFiles {
     return this.readAs(path, (text) => text);
   }
 
+  /** `parse` throws or returns undefined if the text is damaged. `rebuild` returns the content that the file should have had. */
   async readAs<T>(path: string, parse: (text: string) => T | undefined, rebuild?: () => Promise<T | undefined>): Promise<T | undefined> {
     let problem: string;
     try {
@@ -87,10 +76,12 @@ class DamageTolerantFiles implements StateFiles {
     return this.#files.list(path);
   }
 
+  /** Returns the files that were set aside since the last call. */
   takeBroken(): BrokenFile[] {
     return this.#broken.splice(0);
   }
 
+  /** Renames and reports a damaged file that the caller reads or writes by other means. */
   async setAside(path: string, problem: string): Promise<void> {
     const aside = `${path}.broken-${Math.round(this.#now())}`;
     try {
@@ -111,10 +102,6 @@ class DamageTolerantFiles implements StateFiles {
 /** The parsed content, or what is wrong with it. */
 function parsedBy<T>(parse: (text: string) => T | undefined, text: string): { value: T } | { problem: string } {
   const problem = text === '' ? 'it is empty' : 'it is truncated, or was changed';
-  try {
-    const value = parse(text);
-    return value === undefined ? { problem } : { value };
-  } catch {
-    return { problem };
-  }
+  const value = unlessThrown(() => parse(text));
+  return value === undefined ? { problem } : { value };
 }

@@ -10,7 +10,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
-import { openCaDirectory } from '#pki/ca/ca-directory.ts';
+import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import type { DirectRole } from '#plan/access/access-roles.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import { systemRandom } from '#platform/random.ts';
@@ -45,7 +45,7 @@ export async function startTestApi(controllers = 1, log = silentLog) {
   const dir = await ownDirectory('run', 'api');
   await saveAuthorities(dir, authorities);
   await addMasterKey(store, clusterId, dir);
-  const caDirectory = await openCaDirectory({ ...ports, caDir: dir });
+  const caDirectory = await CaDirectory.open({ ...ports, caDir: dir });
   const put = (key: string, record: unknown) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
   const apis: Api[] = [];

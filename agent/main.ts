@@ -71,6 +71,7 @@ import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
+import { whenAborted } from '#platform/promises.ts';
 
 const stopGraceMs = 15_000;
 /** Environment variables that the agent passes to the sidecar and Caddy. */
@@ -284,10 +285,7 @@ async function goOn(thrown: unknown, { configFile, start }: NonNullable<Flags['j
 async function run(signal: AbortSignal, takeTime: () => void): Promise<number> {
   const flags = await readFlags(process.argv.slice(2));
   if (flags?.wireguard) return restoreMesh(flags.config, signal);
-  const stopped = new Promise<undefined>((resolve) => {
-    signal.addEventListener('abort', () => resolve(undefined), { once: true });
-    if (signal.aborted) resolve(undefined);
-  });
+  const stopped = whenAborted(signal);
   const config = flags && (await Promise.race([configOf(flags, signal), stopped]));
   if (config && flags.clean) await clean(config, flags.clean);
   else if (config && flags.tryNetwork) say(JSON.stringify(await known(() => tryNetwork(config, signal))));

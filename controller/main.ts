@@ -35,6 +35,7 @@ import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluste
 import { createControllerMetrics } from './metrics.ts';
 import { openOwnStore } from './store/connect.ts';
 import { backupArgument, runBackupWorker } from '#controller/store/backup-worker.ts';
+import { whenAborted } from '#platform/promises.ts';
 
 const dayMs = 86_400_000;
 
@@ -101,7 +102,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id });
   continueAfterExceptions(log);
   log.info({ endpoints: endpoints(), leaf_days: settings.api?.leaf_days, signs: api !== undefined }, 'started; reading the store');
-  if (!signal.aborted) await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
+  await whenAborted(signal);
   log.info({}, 'stopping: finishing open requests and writes');
   backups?.close();
   await alerts.close();

@@ -6,6 +6,7 @@ import type { Launch } from '#platform/ports.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { type CallCount, sumOfCalls } from '#plan/explain/usage/calls.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { listenAtPath } from './io/listen.ts';
 
 /** A service that the mesh agent serves. */
@@ -66,7 +67,7 @@ export async function serveAdmin(path: string, answers: Replaceable): Promise<{ 
   const onRequest = (req: IncomingMessage, res: ServerResponse): Promise<void> =>
     answer(req, answers).then(
       ({ status, body }) => send(res, status, body),
-      (thrown: unknown) => send(res, 500, { code: 'internal', message: thrown instanceof Error ? thrown.message : String(thrown) }),
+      (thrown: unknown) => send(res, 500, { code: 'internal', message: asPhotonError(thrown).message }),
     );
   const limits = { headersTimeout: 5000, requestTimeout: 30_000, keepAliveTimeout: 5000 };
   const server = createServer(limits, containEach('admin_request', onRequest));

@@ -10,6 +10,7 @@ import { latestCalls } from '#plan/network/policies/seen-calls.ts';
 import { type AdminAnswers, countedTogether, type InboundCount, type ServedService } from './admin.ts';
 import { openLine } from '#mesh-agent/io/process-messages.ts';
 import { type Listening, workerVariable } from '#mesh-agent/io/listen.ts';
+import { succeeds } from '#platform/promises.ts';
 
 /** The serving part of the program: one process or several. */
 export interface Serving extends AdminAnswers {
@@ -72,11 +73,7 @@ export class Handover implements AdminAnswers {
     for (;;) {
       await Promise.race([this.#asked.promise, this.#clock.sleep(withinMs)]);
       if (!this.#next) return false;
-      const isServing = await this.#next.then(
-        () => true,
-        () => false,
-      );
-      if (isServing) return true;
+      if (await succeeds(this.#next)) return true;
     }
   }
 

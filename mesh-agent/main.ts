@@ -14,10 +14,11 @@ import { leavingTitle } from '#platform/system/procfs.ts';
 import { systemRandom } from '#platform/random.ts';
 import { createRegistry, serveHealth, type ServeOptions } from '#platform/net/health-server.ts';
 import { version } from '#platform/version.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { MeshMode } from '#plan/network/policies/mtls-policy.ts';
 import { type StoreOptions, storeOptions, logContact } from '#store/options.ts';
 import { TlsPin } from '#store/tls-pin.ts';
+import { whenAborted } from '#platform/promises.ts';
 import { type AccessLogMode, accessLogModes } from './telemetry/access-log.ts';
 import { serveAdmin } from './admin.ts';
 import { MeshAgent } from './agent.ts';
@@ -146,7 +147,7 @@ function parsed<T>(parse: () => T): T {
   try {
     return parse();
   } catch (cause) {
-    throw new PhotonError('invalid_argument', cause instanceof Error ? cause.message : String(cause), {
+    throw new PhotonError('invalid_argument', asPhotonError(cause).message, {
       next: 'List the flags with: photoncloud-mesh-agent --help',
       cause,
     });
@@ -188,8 +189,8 @@ async function serve(settings: Settings, signal: AbortSignal): Promise<void> {
   await serving.start();
   const status = first ?? (await takeOver(serving, succession, show));
   continueAfterExceptions(log);
-  await Promise.race([aborted(signal), succession.replaced]);
-  if (!signal.aborted) await Promise.race([leave(serving, status, leaveMs, log), aborted(signal)]);
+  await Promise.race([whenAborted(signal), succession.replaced]);
+  if (!signal.aborted) await Promise.race([leave(serving, status, leaveMs, log), whenAborted(signal)]);
   else if (isRestartRequested && (await isReplaced(succession))) await leave(serving, status, leaveAfterSignalMs, log);
   log.info({}, 'stopping: refusing new connections; open ones may finish');
   await serving.stop();
@@ -250,7 +251,7 @@ async function serveAsWorker(settings: Settings, signal: AbortSignal, log: Log):
   takeOverFrom(async (where) => (await parent.ask('listeningAt', where))?.answer as Listening);
   await agent.start();
   continueAfterExceptions(log);
-  await Promise.race([aborted(signal), orphaned]);
+  await Promise.race([whenAborted(signal), orphaned]);
   await agent.stop();
   if (process.connected) process.disconnect();
 }
@@ -271,13 +272,6 @@ async function serveStatus(
   const start: typeof startListening = (server, at, details) => listenAt(server, at, { ...details, where: `health ${listen}` });
   const health = listen === undefined ? undefined : await serveHealth({ ...rest, listen, start, unhealthy: () => undefined });
   return { close: async () => void (await Promise.all([admin?.close(), health?.close()])) };
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    signal.addEventListener('abort', () => resolve(), { once: true });
-  });
 }
 
 /** Opens the store. The etcd client is loaded only if there is a service, as it uses most of this process's memory. */

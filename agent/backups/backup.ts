@@ -243,15 +243,10 @@ function writeDump({ clock, run, session, warnings }: Attempt, spec: UnitSpec, w
       if (lack !== undefined) warnings.push(lack);
       return;
     }
-    const file = await open(`${directory}/${dumpMount.file}`, 'wx', 0o644);
-    try {
-      const output = (bytes: Buffer): Promise<void> =>
-        file.writeFile(bytes).catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
-      await session.runOnce(what, spec, { signal, output });
-      if ((await file.stat()).size > 0) return;
-    } finally {
-      await file.close();
-    }
+    await using file = await open(`${directory}/${dumpMount.file}`, 'wx', 0o644);
+    const output = (bytes: Buffer): Promise<void> => file.writeFile(bytes).catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
+    await session.runOnce(what, spec, { signal, output });
+    if ((await file.stat()).size > 0) return;
     throw new PhotonError('process_failed', 'the dump is empty', { next: 'Let backup.dump write it to its standard output' });
   });
 }

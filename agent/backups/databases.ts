@@ -54,12 +54,8 @@ export async function findDatabases(
         else if (sqliteFormat.sideFiles.some((ending) => files.has(entry.name + ending))) doubtful.push(file);
       }
       if (!entry.isDirectory() || inVolume.split('/').length > mostLevels) continue;
-      const handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
-      try {
-        if (handle) await search(`/proc/self/fd/${handle.fd}`, source, inVolume);
-      } finally {
-        await handle?.close();
-      }
+      await using handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
+      if (handle) await search(`/proc/self/fd/${handle.fd}`, source, inVolume);
     }
   };
   for (const volume of volumes) await copies.withDirectory(volume, ({ held }) => search(held, volume.source, ''));
@@ -86,11 +82,7 @@ async function isSqlite(path: string): Promise<boolean | undefined> {
   // So most files need no read. A truncated database can have any size.
   if (size === 0 || (size % smallestPageBytes !== 0 && !/\.(db|sqlite3?)$/.test(path))) return false;
   return withRegularFile(path, async ({ held }) => {
-    const file = await open(held);
-    try {
-      return (await file.read(Buffer.alloc(header.length))).buffer.equals(header);
-    } finally {
-      await file.close();
-    }
+    await using file = await open(held);
+    return (await file.read(Buffer.alloc(header.length))).buffer.equals(header);
   });
 }

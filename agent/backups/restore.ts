@@ -18,6 +18,7 @@ import { specForLoad, snapshotPathOf, withDump } from '#plan/backups/one-shots.t
 import { isInside } from '#plan/volumes/holds.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { ResticUnfinished, type Snapshot } from '#platform/system/restic.ts';
+import { unlessMissing } from '#platform/system/files.ts';
 import { directoriesAmong } from './backup.ts';
 import { findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
 import { runOnEach, type Shown } from './sandbox.ts';
@@ -311,11 +312,7 @@ export async function commitRestore(context: BackupContext, run: OrderRun): Prom
   for (const { source } of volumes) if (marks.has({ source, state: 'incoming', order })) await marks.remove(source);
 }
 
-const isDirectory = (path: string): Promise<boolean> =>
-  lstat(path).then(
-    (found) => found.isDirectory(),
-    (error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? false : Promise.reject(error)),
-  );
+const isDirectory = async (path: string): Promise<boolean> => (await unlessMissing(lstat(path), undefined))?.isDirectory() ?? false;
 
 async function hasScratch(context: BackupContext, order: string, volume: OrderVolume): Promise<boolean> {
   return (await withScratch(context, order, volume, isDirectory)) === true;

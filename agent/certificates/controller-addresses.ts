@@ -10,6 +10,7 @@ import { prefixOf } from '#model/core/keys.ts';
 import { controllersToAsk, signingApis } from '#plan/certificates/controller-order.ts';
 import { type Mirror, type MirrorPorts, openMirror } from '#store/mirror.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 
 /** Parses a JSON list of addresses; undefined for any other text. */
 function parseApis(text: string): string[] | undefined {
@@ -20,12 +21,8 @@ function parseApis(text: string): string[] | undefined {
 /** Returns the known controllers, for a program that runs without the agent. */
 export async function readControllers({ controller, data_dir }: AgentConfig, files: Files): Promise<string[]> {
   const text = await files.read(pathsOf(data_dir).controllers);
-  let living: string[] = [];
-  try {
-    living = (text === undefined ? undefined : parseApis(text)) ?? [];
-  } catch {
-    // The agent renames the damaged file and writes a new one.
-  }
+  // The agent renames a damaged file and writes a new one.
+  const living = unlessThrown(() => parseApis(text ?? '')) ?? [];
   return controllersToAsk({ configured: [controller?.api ?? []].flat(), living, answered: undefined });
 }
 
@@ -72,7 +69,7 @@ export class KnownControllers {
     mirror.onChange(({ changes }) => {
       if (changes.length === 0) return;
       retryOnce('record', () => {
-        const running = controllersOf(mirror, clusterId, prefix);
+        const running = parseRecords(clusterId, 'controller', mirror.entries(prefix));
         this.#learn(signingApis(running));
         ports.learnEndpoints?.(running);
       });
@@ -91,8 +88,4 @@ export class KnownControllers {
       .then(() => this.#files.write(this.#path, `${JSON.stringify(living)}\n`, 0o600))
       .catch((thrown: unknown) => this.#log.warn({ err: thrown }, 'could not save the addresses of the controllers'));
   }
-}
-
-function controllersOf(mirror: Mirror, clusterId: string, prefix: string): Controller[] {
-  return parseRecords(clusterId, 'controller', mirror.entries(prefix));
 }

@@ -48,15 +48,11 @@ const othersMayWrite = 0o022;
 
 /** Opens a regular file in a directory that only root can replace, calls `use`, and closes it. Undefined if it is anything else. */
 export async function withRegularFile<T>(path: string, use: (found: OpenPath) => Promise<T>): Promise<T | undefined> {
-  const handle = await open(path, withoutContent | constants.O_NOFOLLOW).catch(() => undefined);
+  await using handle = await open(path, withoutContent | constants.O_NOFOLLOW).catch(() => undefined);
   if (!handle) return undefined;
-  try {
-    const stats = await handle.stat();
-    const held = `/proc/${process.pid}/fd/${handle.fd}`;
-    return stats.isFile() ? await use({ real: path, held, stats, isFixed: false, isClosed: false }) : undefined;
-  } finally {
-    await handle.close();
-  }
+  const stats = await handle.stat();
+  const held = `/proc/${process.pid}/fd/${handle.fd}`;
+  return stats.isFile() ? await use({ real: path, held, stats, isFixed: false, isClosed: false }) : undefined;
 }
 
 /**

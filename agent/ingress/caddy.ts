@@ -3,7 +3,7 @@
 // answers a size limit.
 import type { CaddyAdmin, Files, ProcessSpec } from '#platform/ports.ts';
 import type { CaddyFeature } from '#model/core/generated.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
@@ -48,7 +48,7 @@ export function createCaddyAdmin(admin: string): CaddyAdmin {
       return await send(target, method, path, body);
     } catch (cause) {
       seen = undefined;
-      const message = cause instanceof Error ? cause.message : String(cause);
+      const message = asPhotonError(cause).message;
       throw new PhotonError('caddy_unreachable', `Caddy's admin API does not answer: ${message}`, { where: admin, cause });
     }
   };

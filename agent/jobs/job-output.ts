@@ -13,6 +13,7 @@ import { timestamp } from '#model/core/time.ts';
 import type { Engines } from '#agent/core/engines.ts';
 import { commit } from '#store/commit.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 
 export interface TaskOutputsOptions extends Omit<NodePorts, 'random'> {
   engines: Engines;
@@ -142,7 +143,7 @@ export class TaskOutputs implements Part {
       if (output.text === '' || output.text === followed.text) return undefined;
       return await this.#write(followed, output);
     } catch (thrown) {
-      return thrown instanceof Error ? thrown.message : String(thrown);
+      return asPhotonError(thrown).message;
     }
   }
 

@@ -5,6 +5,7 @@ import { machine } from 'node:os';
 import { join } from 'node:path';
 import { architectures } from '#model/install/installation.ts';
 import type { Platform } from '#plan/apps/instances/report.ts';
+import { unlessMissing } from '#platform/system/files.ts';
 
 /** The names of the devices that apps use, by directory. */
 const deviceNames = {
@@ -33,10 +34,7 @@ export async function readPlatform(root = '/'): Promise<Platform> {
 
 async function listDevices(root: string): Promise<string[]> {
   const found = Object.entries(deviceNames).map(async ([directory, pattern]) => {
-    const names = await readdir(join(root, directory)).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'ENOENT') throw error;
-      return [];
-    });
+    const names = await unlessMissing(readdir(join(root, directory)), []);
     return names.filter((name) => pattern.test(name)).map((name) => `${directory}/${name}`);
   });
   return (await Promise.all(found)).flat().sort();

@@ -11,6 +11,7 @@ import type { Clock } from '#platform/ports.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { LineSplitter, type SplitLine } from '#plan/logs/lines.ts';
+import { unlessMissing } from '#platform/system/files.ts';
 
 const mostBytes = 16 * 2 ** 20;
 const chunkBytes = 65_536;
@@ -93,10 +94,7 @@ export class LogFiles {
 
   /** Returns the output, if there is any. It ends after the current lines, or with `follow` when the file is removed. */
   async read(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
-    const file = await open(this.#path(name, 'log'), 'r').catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return undefined;
-      throw error;
-    });
+    const file = await unlessMissing(open(this.#path(name, 'log'), 'r'), undefined);
     return file && this.#items({ name, file, extent: await this.#turns.take(name, () => this.#extent(name)) }, query, signal);
   }
 
@@ -178,14 +176,10 @@ export class LogFiles {
         return { bytes: buffer.subarray(0, bytesRead), at };
       };
       if (position >= from) return read(file, from, position);
-      const previous = await open(this.#path(name, 'log.1'), 'r').catch(() => undefined);
+      await using previous = await open(this.#path(name, 'log.1'), 'r').catch(() => undefined);
       if (!previous) return read(file, from, from);
-      try {
-        const at = Math.max(previousSize, position);
-        return await read(previous, previousSize, at, from - at);
-      } finally {
-        await previous.close();
-      }
+      const at = Math.max(previousSize, position);
+      return await read(previous, previousSize, at, from - at);
     });
   }
 
@@ -267,18 +261,15 @@ interface Source {
 
 /** Copies what was written since the last copy, and empties the file. Returns the number of all copied bytes. */
 async function moveRest(path: string, previous: string): Promise<number> {
-  const [from, to] = [await open(path, 'r'), await open(previous, 'a')];
-  try {
-    for (let copies = 0; ; copies++) {
-      const { size } = await to.stat();
-      if (statSync(path).size <= size || copies === mostCopies) {
-        truncateSync(path);
-        return size;
-      }
-      const { buffer, bytesRead } = await from.read({ buffer: Buffer.allocUnsafe(chunkBytes), position: size });
-      await to.write(buffer.subarray(0, bytesRead));
+  await using from = await open(path, 'r');
+  await using to = await open(previous, 'a');
+  for (let copies = 0; ; copies++) {
+    const { size } = await to.stat();
+    if (statSync(path).size <= size || copies === mostCopies) {
+      truncateSync(path);
+      return size;
     }
-  } finally {
-    await Promise.all([from.close(), to.close()]);
+    const { buffer, bytesRead } = await from.read({ buffer: Buffer.allocUnsafe(chunkBytes), position: size });
+    await to.write(buffer.subarray(0, bytesRead));
   }
 }

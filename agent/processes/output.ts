@@ -2,6 +2,7 @@
 // Guarantees: at most 64 KiB, and whole lines if possible. Invalid UTF-8 is replaced.
 import { open } from 'node:fs/promises';
 import type { Output } from '#platform/ports.ts';
+import { unlessMissing } from '#platform/system/files.ts';
 
 export const outputBytes = 65_536;
 
@@ -26,19 +27,10 @@ export async function outputOfFile(path: string, rotated: string): Promise<Outpu
 }
 
 async function endOf(path: string): Promise<{ bytes: Buffer; cut: boolean }> {
-  let file;
-  try {
-    file = await open(path, 'r');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { bytes: Buffer.alloc(0), cut: false };
-    throw error;
-  }
-  try {
-    const { size } = await file.stat();
-    const from = Math.max(0, size - outputBytes);
-    const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(size - from), position: from });
-    return { bytes: buffer.subarray(0, bytesRead), cut: from > 0 };
-  } finally {
-    await file.close();
-  }
+  await using file = await unlessMissing(open(path, 'r'), undefined);
+  if (!file) return { bytes: Buffer.alloc(0), cut: false };
+  const { size } = await file.stat();
+  const from = Math.max(0, size - outputBytes);
+  const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(size - from), position: from });
+  return { bytes: buffer.subarray(0, bytesRead), cut: from > 0 };
 }

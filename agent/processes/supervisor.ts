@@ -12,7 +12,7 @@
 // The caller must: run one agent per state directory, and cancel its subscriptions.
 import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { closeSync, existsSync, fchownSync, lstatSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { closeSync, existsSync, fchownSync, lstatSync, mkdirSync, openSync, rmSync, statSync } from 'node:fs';
 import { constants as osConstants } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
@@ -22,7 +22,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Launch, ObservedProcess, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
-import { Cgroups, spawnIn } from './cgroups.ts';
+import { Cgroups, readOrEmpty, spawnIn } from './cgroups.ts';
 import { runCheck } from './check.ts';
 import { type JournalSource, outputOfJournal, readJournal, syncJournal } from './journal.ts';
 import { defaultPath, launchOf, type Variables } from './launch.ts';
@@ -44,6 +44,8 @@ import {
 } from '#platform/system/procfs.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import { sha256Hex } from '#model/core/digest.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
+import { succeeds } from '#platform/promises.ts';
 
 /** Where the starter keeps the state and the logs of its processes. */
 export interface ProcessStarterOptions {
@@ -211,7 +213,8 @@ export class LocalStarter implements ProcessStarter {
       const observed = state && this.#observed(state);
       if (observed) found.push(observed);
       // systemd would wait for them, while the app counts as running.
-      if (state && observed?.state === 'running' && !this.#running(state)) this.#units.members(state.spec, state.pid).forEach(tryKill);
+      if (state && observed?.state === 'running' && !this.#running(state))
+        for (const pid of this.#units.members(state.spec, state.pid)) tryKill(pid);
     }
     this.#seen = new Map(found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map((one) => [one.name, one]));
     return found;
@@ -503,13 +506,9 @@ export class LocalStarter implements ProcessStarter {
   #writtenEnd({ name, exitCode, spec }: StateFile): { exitCode: number; endedAt: number } | undefined {
     if (!spec.keepExit || exitCode !== undefined) return undefined;
     const path = this.#file(name, 'exit');
-    try {
-      const found = /^(\d{1,3})\n$/.exec(readFileSync(path, 'utf8'));
-      return found ? { exitCode: Number(found[1]), endedAt: Math.round(statSync(path).mtimeMs) } : undefined;
-    } catch {
-      // The process was killed together with its shell: its exit code is unknown.
-      return undefined;
-    }
+    // If the process was killed together with its shell, its exit code is unknown.
+    const found = /^(\d{1,3})\n$/.exec(readOrEmpty(path));
+    return found ? unlessThrown(() => ({ exitCode: Number(found[1]), endedAt: Math.round(statSync(path).mtimeMs) })) : undefined;
   }
 
   /** Prepares everything for a start, including limits. */
@@ -596,10 +595,7 @@ export class LocalStarter implements ProcessStarter {
         const current = await this.#read(name);
         if (current?.token === token) await this.#write({ ...current, ...end });
       });
-      record.then(
-        () => this.#tell(name),
-        () => this.#tell(name),
-      );
+      void succeeds(record).then(() => this.#tell(name));
     };
     this.#living.add(state.token);
     // Otherwise the process would count as running forever, and never start again.
@@ -649,12 +645,8 @@ function born(child: ChildProcess, command: string): Promise<number> {
 
 /** Identifies a directory independently of its path; undefined if it does not exist. */
 function placeOf(path: string): string | undefined {
-  try {
-    const { dev, ino } = statSync(path);
-    return `${dev}:${ino}`;
-  } catch {
-    return undefined;
-  }
+  const found = unlessThrown(() => statSync(path));
+  return found && `${found.dev}:${found.ino}`;
 }
 
 function kill(pid: number, signal: string): void {

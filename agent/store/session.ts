@@ -8,6 +8,7 @@ import type { Liveness } from '#model/core/generated.ts';
 import { show } from '#model/core/problem.ts';
 import { type Claimant, claimLiveness, claimMs, type Holder } from '#plan/store/liveness-claim.ts';
 import { LeaseHolder } from '#store/lease.ts';
+import { parseJsonObject } from '#model/core/json.ts';
 
 export interface SessionOptions extends BasePorts {
   store: Store;
@@ -220,12 +221,7 @@ function nameOf({ agent_uid: uid, machine_id: machine, address, boot_id: boot }:
 
 /** Returns the fields that identify an agent, also from records of later versions. */
 function readHolder(kv: KeyValue): Holder | undefined {
-  try {
-    const { session, agent_uid, machine_id, boot_id, address, claims } = (JSON.parse(kv.value) ?? {}) as Partial<Liveness>;
-    return typeof session === 'string' && typeof agent_uid === 'string' && typeof machine_id === 'string'
-      ? { session, agent_uid, machine_id, boot_id: String(boot_id), ...(address !== undefined && { address }), claims: claims === true }
-      : undefined;
-  } catch {
-    return undefined;
-  }
+  const { session, agent_uid, machine_id, boot_id, address, claims }: Partial<Liveness> = parseJsonObject(kv.value) ?? {};
+  if (typeof session !== 'string' || typeof agent_uid !== 'string' || typeof machine_id !== 'string') return undefined;
+  return { session, agent_uid, machine_id, boot_id: String(boot_id), ...(address !== undefined && { address }), claims: claims === true };
 }

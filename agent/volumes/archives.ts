@@ -70,21 +70,17 @@ export class Archives {
 
 async function receive(path: string, { bytes, sha256 }: VolumeArchive, chunks: AsyncIterable<Buffer>): Promise<void> {
   const hash = createHash('sha256');
-  const file = await open(path, 'wx+', 0o600);
-  try {
-    let left = bytes;
-    for await (const chunk of chunks) {
-      hash.update(chunk);
-      await file.appendFile(chunk);
-      if ((left -= chunk.length) <= 0 || chunk.length === 0) break;
-    }
-    if (left !== 0 || hash.digest('hex') !== sha256) throw new PhotonError('invalid_argument', 'the files changed while they were sent');
-    // For a compressed archive, Docker would run a program to unpack it.
-    const first = Buffer.from(`${archiveRoot}/`);
-    const { buffer } = await file.read(Buffer.alloc(first.length), 0, first.length, 0);
-    if (!buffer.equals(first)) throw new PhotonError('invalid_argument', `the archive is not a plain tar file of ${archiveRoot}/`);
-    await file.sync();
-  } finally {
-    await file.close();
+  await using file = await open(path, 'wx+', 0o600);
+  let left = bytes;
+  for await (const chunk of chunks) {
+    hash.update(chunk);
+    await file.appendFile(chunk);
+    if ((left -= chunk.length) <= 0 || chunk.length === 0) break;
   }
+  if (left !== 0 || hash.digest('hex') !== sha256) throw new PhotonError('invalid_argument', 'the files changed while they were sent');
+  // For a compressed archive, Docker would run a program to unpack it.
+  const first = Buffer.from(`${archiveRoot}/`);
+  const { buffer } = await file.read(Buffer.alloc(first.length), 0, first.length, 0);
+  if (!buffer.equals(first)) throw new PhotonError('invalid_argument', `the archive is not a plain tar file of ${archiveRoot}/`);
+  await file.sync();
 }

@@ -1,7 +1,7 @@
 // Reads the identity of a copy from the disk (ADR 28).
 // Guarantees: writes nothing into a volume, and nothing at all for a path of the machine. No identity changes with a boot.
 import { randomBytes } from 'node:crypto';
-import { mkdir, open, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { FindCopy } from '#agent/core/interfaces.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -10,6 +10,7 @@ import { anyCopy, databaseSuffix, type FoundCopy, uncheckedCopy } from '#plan/vo
 import type { VolumeStore } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { type OpenPath, withHostPath } from '#agent/grants/host-paths.ts';
+import { syncPath } from '#platform/system/files.ts';
 
 /** The file systems that keep the inode and the birth time of a directory. On others, such as FUSE, these may differ after each mount. */
 const withBirthTimes = Object.values({
@@ -102,14 +103,7 @@ export async function identityBeside(directory: string, identifies: boolean): Pr
 /** Creates an identity and syncs it: after a power cut, the disk must have each one that the agent has reported. */
 async function writeIdentity(file: string): Promise<void> {
   await writeFile(file, randomBytes(8).toString('hex'), { flag: 'wx' }).catch(() => undefined);
-  for (const path of [file, dirname(file)]) {
-    const handle = await open(path);
-    try {
-      await handle.sync();
-    } finally {
-      await handle.close();
-    }
-  }
+  for (const path of [file, dirname(file)]) await syncPath(path);
 }
 
 /** Creates the directory of a named volume if it is missing, without the identity of the previous one. */

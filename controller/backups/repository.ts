@@ -52,31 +52,27 @@ export class Repository {
   async #add({ body, path }: RestRequest): Promise<RestResponse> {
     // /tmp may be in memory.
     const name = `/var/tmp/photoncloud-${randomUUID()}`;
-    const spool = await open(name, 'wx+', 0o600);
-    try {
-      await rm(name);
-      const sum = createHash('sha256');
-      let size = 0;
-      for await (const chunk of (body ?? []) as AsyncIterable<Buffer>) {
-        if ((size += chunk.length) > largestFileBytes) throw denied('the file is too large');
-        sum.update(chunk);
-        await spool.writeFile(chunk);
-      }
-      if (sum.digest('hex') !== basename(path)) throw denied('the name of the file is not its SHA-256');
-      const existing = await this.#appendOnly({ method: 'HEAD', path });
-      await contentOf(existing);
-      const existingSize = existing.status === 200 ? Number(existing.headers?.['content-length']) : undefined;
-      if (existingSize === size) return done;
-      if (path.startsWith('/snapshots/')) await this.#checkShortId(basename(path));
-      // Over SFTP, an interrupted upload leaves a part, which would break the repository.
-      const server = (existingSize ?? size) < size ? this.#full : this.#appendOnly;
-      const content = spool.createReadStream({ start: 0, highWaterMark: 1_048_576 });
-      return await server({ method: 'POST', path, headers: { 'content-length': String(size) }, body: content }).finally(() =>
-        content.destroy(),
-      );
-    } finally {
-      await spool.close();
+    await using spool = await open(name, 'wx+', 0o600);
+    await rm(name);
+    const sum = createHash('sha256');
+    let size = 0;
+    for await (const chunk of (body ?? []) as AsyncIterable<Buffer>) {
+      if ((size += chunk.length) > largestFileBytes) throw denied('the file is too large');
+      sum.update(chunk);
+      await spool.writeFile(chunk);
     }
+    if (sum.digest('hex') !== basename(path)) throw denied('the name of the file is not its SHA-256');
+    const existing = await this.#appendOnly({ method: 'HEAD', path });
+    await contentOf(existing);
+    const existingSize = existing.status === 200 ? Number(existing.headers?.['content-length']) : undefined;
+    if (existingSize === size) return done;
+    if (path.startsWith('/snapshots/')) await this.#checkShortId(basename(path));
+    // Over SFTP, an interrupted upload leaves a part, which would break the repository.
+    const server = (existingSize ?? size) < size ? this.#full : this.#appendOnly;
+    const content = spool.createReadStream({ start: 0, highWaterMark: 1_048_576 });
+    return await server({ method: 'POST', path, headers: { 'content-length': String(size) }, body: content }).finally(() =>
+      content.destroy(),
+    );
   }
 
   /** Throws if another snapshot has the same first eight digits: records and users name a backup by them, and a node could match them. */

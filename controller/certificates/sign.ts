@@ -9,7 +9,7 @@ import { jittered } from '#platform/random.ts';
 import { Slices } from '#platform/time/time-slices.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -120,8 +120,10 @@ export class Signing {
       return { leaf, chainPem: authorities.chainPem(issuer) };
     } catch (error) {
       // An expired CA is not an error of the request.
-      const message = error instanceof Error ? error.message : String(error);
-      throw new PhotonError('internal', message, { next: 'Rotate the CA: photoncloud-ctl cert rotate-ca', cause: error });
+      throw new PhotonError('internal', asPhotonError(error).message, {
+        next: 'Rotate the CA: photoncloud-ctl cert rotate-ca',
+        cause: error,
+      });
     }
   }
 

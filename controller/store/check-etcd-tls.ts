@@ -10,6 +10,7 @@ import type { Controller } from '#model/core/generated.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import type { Authorities } from '#pki/ca/authority.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { ownCertificates } from './client-certificate.ts';
 
 export interface EtcdTlsCheckOptions {
@@ -69,12 +70,8 @@ export class EtcdTlsCheck {
   }
 
   #trusted(): readonly Authorities[] {
-    try {
-      return this.#options.authorities.trusted();
-    } catch {
-      // The list of CAs has not been read yet, or has CAs that are missing here.
-      return [];
-    }
+    // The list of CAs may not have been read yet, or have CAs that are missing here.
+    return unlessThrown(() => this.#options.authorities.trusted()) ?? [];
   }
 
   #look(): void {

@@ -38,24 +38,12 @@ export function storeIdentity(options: StoreIdentityOptions): () => StoreIdentit
   let turn = 0;
   return () => {
     const generations = authorities.generations();
-    const signing = generations.find(({ issuing }) => issuing.caId === signingId(authorities));
-    const { issuing } = signing ?? generations[turn++ % generations.length] ?? {};
-    const { cert, key } = (issuing && shown(() => issue(issuing))) ?? {};
+    // The signing CA may not have been read yet, or be missing here.
+    const signing = unlessThrown(() => authorities.signing());
+    const issuing = signing ?? generations[turn++ % generations.length]?.issuing;
+    // An expired CA issues none: a store that requires certificates would refuse it, and others need none.
+    const { cert, key } = (issuing && unlessThrown(() => issue(issuing))) ?? {};
     const ca = [...new Set(generations.map(({ root }) => root.certPem))].join('');
     return { ca, ...(cert !== undefined && key !== undefined && { cert, key }) };
   };
-}
-
-/** Issues the certificate; undefined for an expired CA: a store that requires certificates would refuse it, and others need none. */
-function shown(issue: () => StoreIdentity): StoreIdentity | undefined {
-  return unlessThrown(issue);
-}
-
-function signingId(authorities: CaDirectory): string | undefined {
-  try {
-    return authorities.signing().caId;
-  } catch {
-    // The signing CA has not been read yet, or is missing here.
-    return undefined;
-  }
 }

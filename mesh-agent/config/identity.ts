@@ -2,12 +2,13 @@
 // Guarantees: key and certificate match, and the certificate belongs to this service and cluster and verifies against the bundle. TLS 1.3
 // only, without session resumption, which would skip the checks of the peer. An identity never changes: a new one is loaded and used for
 // new handshakes.
-import { constants, createHash, createPrivateKey, X509Certificate } from 'node:crypto';
+import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
 import { type PeerVerdict, trustAnchors, verifyPeer } from '#pki/verify.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import type { IdentityFiles } from './config.ts';
 
 export interface Identity {
@@ -46,9 +47,7 @@ export interface IdentityText {
 /** Reads the files of an identity. Throws PhotonError `invalid_config`, naming the file. */
 export function readIdentity(files: IdentityFiles): IdentityText {
   const [bundle, cert, key] = [read(files.bundle), read(files.cert), read(files.key)];
-  const digest = createHash('sha256')
-    .update(JSON.stringify([files, bundle, cert, key]))
-    .digest('hex');
+  const digest = sha256Hex(JSON.stringify([files, bundle, cert, key]));
   return { bundle, cert, key, digest };
 }
 
@@ -112,6 +111,6 @@ function within<T>(where: string, run: () => T): T {
   try {
     return run();
   } catch (cause) {
-    throw new PhotonError('certificate_invalid', cause instanceof Error ? cause.message : String(cause), { where, cause });
+    throw new PhotonError('certificate_invalid', asPhotonError(cause).message, { where, cause });
   }
 }

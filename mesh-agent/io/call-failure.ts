@@ -2,6 +2,7 @@
 import { STATUS_CODES } from 'node:http';
 import { errorHeader, type MeshFailureCode, meshFailures } from '#client/failures.ts';
 import { noteException } from '#platform/exceptions.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 
 /** `message` is one line for people, in the response's body and the log. */
 export class CallFailure extends Error {
@@ -23,7 +24,7 @@ export class CallFailure extends Error {
 
 export function asCallFailure(thrown: unknown): CallFailure {
   if (thrown instanceof CallFailure) return thrown;
-  return new CallFailure('upstream_failed', thrown instanceof Error ? thrown.message : String(thrown), { cause: thrown });
+  return new CallFailure('upstream_failed', asPhotonError(thrown).message, { cause: thrown });
 }
 
 /** Returns the reason why a call ended. Anything but a CallFailure is a fault of this program, and counted as an exception. */

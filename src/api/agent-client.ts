@@ -10,7 +10,7 @@ import { type OpenResponse, openResponse, readBody } from '#platform/net/http-re
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
 import { isIp } from '#model/core/address.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { presentedLeaf } from '#pki/verify.ts';
@@ -239,7 +239,7 @@ async function readAgentError(response: IncomingMessage, server: AgentServer, li
 }
 
 function unreachable({ name }: AgentServer, where: string, cause: unknown): PhotonError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = asPhotonError(cause).message;
   return new PhotonError('api_unreachable', `no answer from ${name}: ${reason}`, {
     where,
     next: 'Check that the agent runs, and that no firewall blocks this port',

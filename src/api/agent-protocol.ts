@@ -106,12 +106,8 @@ export function dataPath(query: DataQuery): string {
 
 /** Returns the query; undefined for any other URL. */
 export function parseDataPath(url: string): DataQuery | undefined {
-  try {
-    const query: unknown = JSON.parse(decodeURIComponent(/^\/v1\/data\?query=(.+)$/.exec(url)?.[1] ?? 'null'));
-    return isDataQuery(query) ? query : undefined;
-  } catch {
-    return undefined;
-  }
+  const query = unlessThrown((): unknown => JSON.parse(decodeURIComponent(/^\/v1\/data\?query=(.+)$/.exec(url)?.[1] ?? 'null')));
+  return isDataQuery(query) ? query : undefined;
 }
 
 export function projectPath(stack: string): string {

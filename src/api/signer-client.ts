@@ -261,6 +261,6 @@ function problemOf({ certPem, chainPem, bundlePem }: SignedCertificate, { identi
     const ours = publicKeyInfo(readCsr(csrPem).publicKey);
     return publicKeyInfo(new X509Certificate(certPem).publicKey).equals(ours) ? undefined : 'it belongs to another key';
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return asPhotonError(error).message;
   }
 }

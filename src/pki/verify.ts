@@ -5,6 +5,7 @@
 // intermediates that a client sent. Otherwise the chain is checked here. Policy is the caller's task.
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
+import { asPhotonError } from '#model/core/errors.ts';
 import { type CertificateFacts, fingerprintSha256, readCertificate, readCertificates } from './x509/certificate.ts';
 import { keyUsageBits, oids } from './x509/extensions.ts';
 import { parseSpiffeId, type SpiffeIdentity, type SpiffeRefusal } from './spiffe.ts';
@@ -92,7 +93,7 @@ export function verifyPeer(chain: readonly Uint8Array[], rules: PeerRules): Peer
     facts = factsOf(leafDer, fingerprint);
     problem = rules.tls ? checkTls(rules.tls, facts, rules.now) : checkChain(read(leafDer), rest.map(read), rules);
   } catch (error) {
-    return refuse('malformed_certificate', error instanceof Error ? error.message : String(error));
+    return refuse('malformed_certificate', asPhotonError(error).message);
   }
   return problem ?? checkLeaf(facts) ?? checkIdentity(facts, rules, fingerprint);
 }
@@ -151,7 +152,7 @@ function issuerProblem(issuer: X509Certificate, below: number, now: number): str
   try {
     facts = readCertificate(issuer.raw);
   } catch (error) {
-    return `is unreadable: ${error instanceof Error ? error.message : String(error)}`;
+    return `is unreadable: ${asPhotonError(error).message}`;
   }
   if (!facts.basicConstraints?.authority) return 'is not an authority';
   if (facts.basicConstraints.pathLength !== undefined && facts.basicConstraints.pathLength < below)

@@ -4,7 +4,7 @@
 // Callers must: never log a secret under another name.
 import { type DestinationStream, type Logger, pino } from 'pino';
 import pretty from 'pino-pretty';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Log } from './ports.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -29,13 +29,13 @@ const redact = { paths: secretFields.flatMap((name) => [name, `*.${name}`]), cen
 
 function errorFields(thrown: unknown): unknown {
   if (thrown instanceof PhotonError) {
-    return { code: thrown.code, message: thrown.explain(), ...(thrown.cause === undefined ? {} : { cause: causeText(thrown.cause) }) };
+    return {
+      code: thrown.code,
+      message: thrown.explain(),
+      ...(thrown.cause === undefined ? {} : { cause: asPhotonError(thrown.cause).message }),
+    };
   }
   return thrown instanceof Error ? { message: thrown.message, stack: thrown.stack } : thrown;
-}
-
-function causeText(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause);
 }
 
 function wrap(logger: Logger): Log {

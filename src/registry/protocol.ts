@@ -5,6 +5,7 @@ import { architectures } from '#model/install/installation.ts';
 import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
 import { hubHost, type ImageReference } from '#plan/images/reference.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 
 /** The manifests that engines run: lists for several platforms, and those of one. */
 export const manifestTypes: readonly string[] = [
@@ -79,13 +80,9 @@ export function tokenIn(text: string): string | undefined {
 
 /** Undefined if a text is no JSON object. */
 export function parsedObject(text: string): Record<string, unknown> | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined;
-  } catch {
-    // The error message would quote the text, which may have a login.
-    return undefined;
-  }
+  // The error message would quote the text, which may have a login.
+  const value = unlessThrown((): unknown => JSON.parse(text));
+  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined;
 }
 
 /** The digest of the manifest for Linux in a list for several platforms, or of the configuration in the manifest of one. */

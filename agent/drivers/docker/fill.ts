@@ -154,12 +154,8 @@ interface Parts {
 
 /** Checks whether a directory is empty; false if the agent can't read it. */
 async function isEmpty(path: string): Promise<boolean> {
-  const directory = await opendir(path).catch(() => undefined);
-  try {
-    return (await directory?.read()) === null;
-  } finally {
-    await directory?.close();
-  }
+  await using directory = await opendir(path).catch(() => undefined);
+  return (await directory?.read()) === null;
 }
 
 async function emptyBeside(directory: string): Promise<string> {

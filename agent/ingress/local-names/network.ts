@@ -4,15 +4,12 @@ import { networkInterfaces } from 'node:os';
 import { hasDefaultRoute, isCard, uplinkBridges } from '#agent/network/firewall/uplinks.ts';
 import type { MachineInterface } from '#plan/ingress/node/lan.ts';
 import type { LocalNetwork } from '#agent/core/local-network.ts';
+import { succeeds } from '#platform/promises.ts';
 
 const ethernet = 1;
 const multicastFlag = 0x10_00;
 
-const exists = (path: string): Promise<boolean> =>
-  access(path).then(
-    () => true,
-    () => false,
-  );
+const exists = (path: string): Promise<boolean> => succeeds(access(path));
 const numberIn = async (name: string, file: string): Promise<number> =>
   Number(await readFile(`/sys/class/net/${name}/${file}`, 'utf8').catch(() => ''));
 

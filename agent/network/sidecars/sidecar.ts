@@ -6,7 +6,7 @@ import type { StateFiles } from '#platform/system/state-files.ts';
 import { parseSavedConfig, type SidecarConfig, type SidecarFile } from '#plan/core/node/sidecar-config.ts';
 import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#platform/ports.ts';
 import { parseCallCount } from '#plan/explain/usage/calls.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { type CertificateView, meshProcessOf } from '#plan/core/node/snapshot.ts';
@@ -345,8 +345,7 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
       try {
         await ask(socketPath, 'POST', '/successor', handOverTimeoutMs, JSON.stringify(launch));
       } catch (cause) {
-        const message = cause instanceof Error ? cause.message : String(cause);
-        throw new PhotonError('process_failed', `could not replace the sidecar, which continues: ${message}`, {
+        throw new PhotonError('process_failed', `could not replace the sidecar, which continues: ${asPhotonError(cause).message}`, {
           where: socketPath,
           next: 'Read its log. If it keeps failing, stop it: calls fail until the agent has started the new one',
           cause,
@@ -357,8 +356,10 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
       try {
         await ask(socketPath, 'POST', '/reload', reloadTimeoutMs);
       } catch (cause) {
-        const message = cause instanceof Error ? cause.message : String(cause);
-        throw new PhotonError('process_failed', `could not reload the sidecar: ${message}`, { where: socketPath, cause });
+        throw new PhotonError('process_failed', `could not reload the sidecar: ${asPhotonError(cause).message}`, {
+          where: socketPath,
+          cause,
+        });
       }
     },
   };

@@ -55,12 +55,8 @@ export class Copies {
     if (real === undefined) throw unusable(source, 'it is no directory on the machine of the agent');
     // An interrupted `setAside` has renamed it.
     await replaceIfMissing(real);
-    const handle = await open(real, constants.O_DIRECTORY | constants.O_NOFOLLOW);
-    try {
-      return await use({ real, held: `/proc/${process.pid}/fd/${handle.fd}` });
-    } finally {
-      await handle.close();
-    }
+    await using handle = await open(real, constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    return await use({ real, held: `/proc/${process.pid}/fd/${handle.fd}` });
   }
 
   /** Checks whether a copy exists and has any entry. */

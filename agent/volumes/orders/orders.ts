@@ -20,6 +20,7 @@ import type { FindCopy } from '#agent/core/interfaces.ts';
 import { requireCopies } from '#agent/volumes/copy-ids.ts';
 import type { OrderHandlers, OrderTools, Progress } from './handler.ts';
 import { oncePer } from '#model/core/once-per.ts';
+import { succeeds } from '#platform/promises.ts';
 
 export interface OrdersOptions extends OwnReportOptions, Pick<OrderTools, 'marks' | 'pullImage'> {
   clock: Clock;
@@ -175,13 +176,7 @@ export class Orders implements Part {
       const ended = new AbortController();
       const attempts = this.#attempts(work, (next) => (status = { ...(step && { step }), ...next })).finally(() => ended.abort());
       attempts.catch(() => undefined);
-      while (
-        await clock.sleep(reportEveryMs, ended.signal).then(
-          () => true,
-          () => false,
-        )
-      )
-        await write();
+      while (await succeeds(clock.sleep(reportEveryMs, ended.signal))) await write();
       await attempts;
       log[status.state === 'done' ? 'info' : 'warn'](
         { order: id, task, ...status },

@@ -8,7 +8,7 @@ import { X509Certificate } from 'node:crypto';
 import { chown, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { readCertificate, readCertificates } from '#pki/x509/certificate.ts';
 import { keyUsageBits } from '#pki/x509/extensions.ts';
 import { type Authority, issueAuthority } from './issue.ts';
@@ -146,41 +146,33 @@ export async function loadGeneration(dir: string, passphrase?: string): Promise<
 
 /** Reads a file that only its owner may read. Otherwise throws `invalid_config`. */
 export async function readSecretFile(path: string, maxBytes: number, next?: string): Promise<string> {
-  const file = await open(path, 'r').catch((error: unknown) => {
+  await using file = await open(path, 'r').catch((error: unknown) => {
     throw refused(path, `could not be read: ${(error as NodeJS.ErrnoException).code ?? String(error)}`, next);
   });
-  try {
-    // Check the open file, not the path, which could change in between.
-    const { mode, size } = await file.stat();
-    if ((mode & 0o077) !== 0) {
-      const found = (mode & 0o777).toString(8).padStart(4, '0');
-      throw new PhotonError('invalid_config', `other users can access this secret: its mode is ${found}`, {
-        where: path,
-        expected: '0600',
-        next: `chmod 600 ${path}`,
-      });
-    }
-    if (size > maxBytes) throw refused(path, `has ${size} bytes, more than ${maxBytes}`, next);
-    return await file.readFile('utf8');
-  } finally {
-    await file.close();
+  // Check the open file, not the path, which could change in between.
+  const { mode, size } = await file.stat();
+  if ((mode & 0o077) !== 0) {
+    const found = (mode & 0o777).toString(8).padStart(4, '0');
+    throw new PhotonError('invalid_config', `other users can access this secret: its mode is ${found}`, {
+      where: path,
+      expected: '0600',
+      next: `chmod 600 ${path}`,
+    });
   }
+  if (size > maxBytes) throw refused(path, `has ${size} bytes, more than ${maxBytes}`, next);
+  return await file.readFile('utf8');
 }
 
 /** Creates a file; fails if it exists. */
 export async function writeNew(path: string, content: string, mode: number): Promise<void> {
-  const file = await open(path, 'wx', mode).catch((error: unknown) => {
+  await using file = await open(path, 'wx', mode).catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code === 'EEXIST')
       throw new PhotonError('already_exists', 'the file already exists', { where: path });
     throw error;
   });
-  try {
-    await file.writeFile(content);
-    await file.chmod(mode);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await file.writeFile(content);
+  await file.chmod(mode);
+  await file.sync();
 }
 
 async function loadCertificate(path: string): Promise<{ certPem: string; certificate: X509Certificate; caId: string }> {
@@ -197,7 +189,7 @@ async function loadCertificate(path: string): Promise<{ certPem: string; certifi
     if (!isP256(certificate.publicKey)) throw new Error('the key is not on the curve P-256');
     return { certPem: writePem(bytes, 'CERTIFICATE'), certificate, caId: caIdOf(certificate.publicKey) };
   } catch (error) {
-    throw refused(path, error instanceof Error ? error.message : String(error));
+    throw refused(path, asPhotonError(error).message);
   }
 }
 
@@ -207,7 +199,7 @@ async function loadKey(path: string, certificate: X509Certificate, passphrase: s
   try {
     key = readPrivateKey(pem, passphrase);
   } catch (error) {
-    throw refused(path, error instanceof Error ? error.message : String(error), isEncrypted(pem) ? passphraseAdvice : restoreAdvice);
+    throw refused(path, asPhotonError(error).message, isEncrypted(pem) ? passphraseAdvice : restoreAdvice);
   }
   if (!certificate.checkPrivateKey(key)) throw refused(path, 'does not match the certificate in the same directory');
   return key;

@@ -7,6 +7,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { writePrivateKey } from '#pki/x509/keys.ts';
 import { diskFiles } from '#platform/system/files.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { readSecretFile } from './authority.ts';
 
 export interface MasterKey {
@@ -46,12 +47,8 @@ export class MasterKeyFiles {
   async read(id: string): Promise<MasterKey> {
     const where = this.#pathOf(id);
     const pem = await readSecretFile(where, 4096, 'Check its owner');
-    try {
-      const found = readMasterKey(pem, this.#passphrase);
-      if (found.id === id) return found;
-    } catch {
-      // Reported below.
-    }
+    const found = unlessThrown(() => readMasterKey(pem, this.#passphrase));
+    if (found?.id === id) return found;
     throw new PhotonError('invalid_config', 'the file is damaged, or needs another passphrase', {
       where,
       next: 'Provide the passphrase of the CA, or copy the file from another controller',

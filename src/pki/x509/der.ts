@@ -3,7 +3,7 @@
 // depth; accessors check tag and form; all errors are PhotonError `certificate_invalid`.
 // Callers must: limit the size of the input.
 import asn1, { type Asn1 } from 'node-forge/lib/asn1.js';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 
 export type { Asn1 };
 
@@ -111,7 +111,7 @@ export function parseDer(bytes: Uint8Array): Asn1 {
   try {
     node = asn1.fromDer(input, { strict: true, parseAllBytes: true, decodeBitStrings: false, maxDepth });
   } catch (error) {
-    throw malformed(`invalid DER: ${error instanceof Error ? error.message : String(error)}`, error);
+    throw malformed(`invalid DER: ${asPhotonError(error).message}`, error);
   }
   refuseHighTags(node);
   // With several encodings of one value, the reader could see other content than the signature covers.

@@ -1,5 +1,7 @@
 // Keys: P-256 only, created and stored with node:crypto.
 import { createHash, createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import * as der from './der.ts';
 import { oids } from './extensions.ts';
 import { writePem } from './pem.ts';
@@ -21,12 +23,8 @@ export function generateKey(): KeyPair {
 export function readPrivateKey(pem: string, passphrase?: string): KeyObject {
   const encrypted = isEncrypted(pem);
   if (encrypted && passphrase === undefined) throw der.malformed('the private key is encrypted, and no passphrase was given');
-  let key: KeyObject;
-  try {
-    key = createPrivateKey({ key: pem, ...(encrypted && { passphrase }) });
-  } catch {
-    throw der.malformed(encrypted ? 'the passphrase does not decrypt the private key' : 'not a private key in PEM format');
-  }
+  const key = unlessThrown(() => createPrivateKey({ key: pem, ...(encrypted && { passphrase }) }));
+  if (!key) throw der.malformed(encrypted ? 'the passphrase does not decrypt the private key' : 'not a private key in PEM format');
   if (!isP256(key)) throw der.malformed('the private key is not on the curve P-256');
   return key;
 }
@@ -86,5 +84,5 @@ export function keyIdentifier(publicKeyInfoDer: Uint8Array): Buffer {
 
 /** Id of a CA: first 16 hex digits of the SHA-256 of its public key (SubjectPublicKeyInfo in DER). */
 export function caIdOf(key: KeyObject): string {
-  return createHash('sha256').update(publicKeyInfo(key)).digest('hex').slice(0, 16);
+  return sha256Hex(publicKeyInfo(key)).slice(0, 16);
 }

@@ -6,6 +6,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { PhotonError } from '#model/core/errors.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
+import { succeeds } from '#platform/promises.ts';
 
 /** Path of a program: in this program's own directory, or else in PATH. */
 export async function findBeside(name: string): Promise<string | undefined> {
@@ -17,11 +18,7 @@ export async function findBeside(name: string): Promise<string | undefined> {
 export async function findProgram(name: string, directories = (process.env['PATH'] ?? '').split(delimiter)): Promise<string | undefined> {
   for (const directory of directories) {
     const path = join(directory, name);
-    const usable = await access(path, constants.X_OK).then(
-      () => true,
-      () => false,
-    );
-    if (directory !== '' && usable) return path;
+    if (directory !== '' && (await succeeds(access(path, constants.X_OK)))) return path;
   }
   return undefined;
 }
@@ -33,6 +30,8 @@ export function become(path: string, args: readonly string[]): never {
 }
 
 const toolMs = 15_000;
+/** Of each stream, in bytes. */
+const largestOutput = 64 * 1024 * 1024;
 /** Not in the PATH of every service and user. */
 const systemDirectories = '/usr/sbin:/sbin';
 
@@ -50,7 +49,7 @@ const toolEnvironment = (): NodeJS.ProcessEnv => ({
 /** Runs a tool of the system to its end. Only a tool that is missing or hangs is an error. */
 export function runTool(name: string, args: readonly string[], input = ''): Promise<{ status: number; out: string; error: string }> {
   return new Promise((resolve, reject) => {
-    const child = execFile(name, args, { env: toolEnvironment(), timeout: toolMs, maxBuffer: 64 * 1024 * 1024 }, (thrown, out, error) => {
+    const child = execFile(name, args, { env: toolEnvironment(), timeout: toolMs, maxBuffer: largestOutput }, (thrown, out, error) => {
       const status = thrown ? thrown.code : 0;
       if (typeof status === 'number') resolve({ status, out, error });
       else
@@ -67,13 +66,11 @@ export interface ProgramOptions {
   env?: Record<string, string>;
   /** Ends the program. */
   signal?: AbortSignal;
-  /** Of each stream; 64 MiB by default. */
-  largestOutput?: number;
 }
 
 /** Runs a program to its end, without a time limit, and returns its output. Throws `process_failed` with the end of its error output. */
 export function runProgram(name: string, args: readonly string[], options: ProgramOptions = {}): Promise<string> {
-  const { input = '', env, signal, largestOutput = 64 * 1024 * 1024 } = options;
+  const { input = '', env, signal } = options;
   const source = input instanceof Readable ? input : Readable.from([input]);
   return new Promise((resolve, reject) => {
     const settings = { env: { ...toolEnvironment(), ...env }, maxBuffer: largestOutput, ...(signal && { signal }) };
@@ -108,10 +105,10 @@ export async function followTool(
   for await (const chunk of child.stdout) await onLines(splitter.push(chunk as Buffer).map(({ text }) => text));
 }
 
-/** Sends SIGKILL to a process, or to a process group if `pid` is negative. Never throws. */
-export function tryKill(pid: number): void {
+/** Sends a signal to a process, or to a process group if `pid` is negative. Never throws. */
+export function tryKill(pid: number, signal: NodeJS.Signals = 'SIGKILL'): void {
   try {
-    process.kill(pid, 'SIGKILL');
+    process.kill(pid, signal);
   } catch {
     // It has ended, or now belongs to another user.
   }

@@ -69,15 +69,17 @@ function missing(thrown: unknown): boolean {
   return code === 'ENOENT' || code === 'ENOTDIR';
 }
 
+/** Resolves to `otherwise` if the file or directory does not exist. */
+export function unlessMissing<T, U>(reading: Promise<T>, otherwise: U): Promise<T | U> {
+  return reading.catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? otherwise : Promise.reject(error)));
+}
+
 let writes = 0;
 
-async function sync(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+/** Flushes a file or a directory to the disk. */
+export async function syncPath(path: string): Promise<void> {
+  await using handle = await open(path, 'r');
+  await handle.sync();
 }
 
 async function writeWhole(path: string, content: string, mode: number, group?: number): Promise<void> {
@@ -99,7 +101,7 @@ async function writeWhole(path: string, content: string, mode: number, group?: n
     await rm(temporary, { force: true });
     throw thrown;
   }
-  await sync(directory);
+  await syncPath(directory);
 }
 
 /** Reads synchronously: for a small file in the page cache, the four trips through the thread pool cost ten times as much as the read. */
@@ -129,7 +131,7 @@ export const diskFiles: Files = {
   async rename(from, to) {
     try {
       await rename(from, to);
-      await sync(dirname(to));
+      await syncPath(dirname(to));
     } catch (thrown) {
       throw fileError(from, thrown);
     }

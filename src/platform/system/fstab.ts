@@ -3,13 +3,10 @@ import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { normalizePath } from '#model/core/path.ts';
 import { branchesOf, mountPointOfUnit, mountPointsIn, unmountedAbove } from '#plan/grants/new-directories.ts';
+import { unlessMissing } from './files.ts';
 
 /** Those of the administrator. A distribution also ships units that it does not use, such as tmp.mount. */
 const unitDirectories = ['/etc/systemd/system', '/run/systemd/system', '/usr/local/lib/systemd/system'];
-
-function unlessMissing<T>(reading: Promise<T>, otherwise: T): Promise<T> {
-  return reading.catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? otherwise : Promise.reject(error)));
-}
 
 async function pointsOfUnits(directory: string): Promise<string[]> {
   const names = (await unlessMissing(readdir(directory), [])).filter((name) => /\.(auto)?mount$/.test(name));

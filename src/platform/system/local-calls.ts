@@ -5,6 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { localMark, type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
 import { probePort } from '#plan/network/nftables/local-calls.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
+import { succeeds } from '#platform/promises.ts';
 import { runProgram, runTool } from './exec.ts';
 
 const chain = 'DOCKER-USER';
@@ -18,11 +19,6 @@ const reloadMs = 120_000;
 const probeS = 2;
 
 const iptables = (...args: string[]) => runTool('iptables', ['--wait', '2', ...args]);
-const succeeds = (attempt: Promise<unknown>): Promise<boolean> =>
-  attempt.then(
-    () => true,
-    () => false,
-  );
 
 /** Whether this machine can forward calls between Docker's bridges, and list them. */
 export async function canForward(): Promise<boolean> {

@@ -2,12 +2,8 @@
 import { readFile } from 'node:fs/promises';
 
 async function firstLine(path: string): Promise<string | undefined> {
-  try {
-    const [line = ''] = (await readFile(path, 'utf8')).split('\n');
-    return line.trim() || undefined;
-  } catch {
-    return undefined;
-  }
+  const [line = ''] = (await readFile(path, 'utf8').catch(() => '')).split('\n');
+  return line.trim() || undefined;
 }
 
 /** Changes with each boot. */

@@ -156,13 +156,8 @@ const readWhole = (file: string): string => readFileSync(file, 'utf8');
 /** Sockets of all users in the network namespace of a process. */
 function kernelSockets(pid: number | 'self' = 'self', read = readWhole, protocol: 'tcp' | 'udp' = 'tcp'): KernelSocket[] {
   return [`/proc/${pid}/net/${protocol}`, `/proc/${pid}/net/${protocol}6`].flatMap((file) => {
-    let text: string;
-    try {
-      text = read(file);
-    } catch {
-      // A kernel without IPv6 has no tcp6 file.
-      return [];
-    }
+    // A kernel without IPv6 has no tcp6 file.
+    const text = unlessThrown(() => read(file)) ?? '';
     const rows = text.trim().split('\n').slice(1);
     return rows.map((row) => {
       const [, local = '', remote = '', state = '', , , , uid, , inode = ''] = row.trim().split(/\s+/);
@@ -284,13 +279,9 @@ function withDescendants(pid: number): number[] {
 export function inheritableDescriptors(): number[] {
   const closeOnExec = 0o2_000_000;
   const isInheritable = (descriptor: string): boolean => {
-    try {
-      const flags = /^flags:\s+(\d+)$/m.exec(readFileSync(`/proc/self/fdinfo/${descriptor}`, 'utf8'))?.[1] ?? '0';
-      return (Number.parseInt(flags, 8) & closeOnExec) === 0;
-    } catch {
-      // The descriptor of the listing itself is closed by now.
-      return false;
-    }
+    // The descriptor of the listing itself is closed by now.
+    const info = unlessThrown(() => readWhole(`/proc/self/fdinfo/${descriptor}`));
+    return info !== undefined && (Number.parseInt(/^flags:\s+(\d+)$/m.exec(info)?.[1] ?? '0', 8) & closeOnExec) === 0;
   };
   return readdirSync('/proc/self/fd').filter(isInheritable).map(Number);
 }
@@ -303,12 +294,8 @@ export function terminalOf(pid: number): string | undefined {
 }
 
 function childrenOf(file: string): number[] {
-  try {
-    return (readFileSync(file, 'utf8').match(/\d+/g) ?? []).map(Number);
-  } catch {
-    // The thread has ended.
-    return [];
-  }
+  // The thread may have ended.
+  return (unlessThrown(() => readWhole(file))?.match(/\d+/g) ?? []).map(Number);
 }
 
 /** The first names in a directory; for open files, the oldest. */
@@ -341,10 +328,6 @@ function readBeginning(file: string): string {
 }
 
 function linkOf(path: string): string {
-  try {
-    return readlinkSync(path);
-  } catch {
-    // The file was closed in the meantime.
-    return '';
-  }
+  // The file may have been closed in the meantime.
+  return unlessThrown(() => readlinkSync(path)) ?? '';
 }

@@ -12,7 +12,7 @@ import { LineSplitter } from '#plan/logs/lines.ts';
 import { type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { findProgram } from './exec.ts';
+import { findProgram, tryKill } from './exec.ts';
 import { dependent, loginEnvironment, sshFlags, withoutKeys, withSshKey } from './target-login.ts';
 
 export interface ResticKeys {
@@ -240,9 +240,7 @@ export class Restic {
 
   #failure(verb: string, why: string, next?: string, kind = PhotonError): PhotonError {
     const { path, target } = this.#repository;
-    return new kind('process_failed', `could not ${verb} the repository ${path} of the target ${target}: ${why}`, {
-      ...(next && { next }),
-    });
+    return new kind('process_failed', `could not ${verb} the repository ${path} of the target ${target}: ${why}`, { next });
   }
 
   #environment(location: string): NodeJS.ProcessEnv {
@@ -287,11 +285,7 @@ export class Restic {
     const ended: Ended = { code: null, output: Buffer.alloc(0), lines: [], summary: undefined, hasUnread: false };
     const timers: { cancel(): void }[] = [];
     const send = (name: NodeJS.Signals): void => {
-      try {
-        if (child.pid !== undefined) process.kill(-child.pid, name);
-      } catch {
-        // It has ended.
-      }
+      if (child.pid !== undefined) tryKill(-child.pid, name);
     };
     const end = (): void => {
       send('SIGINT');

@@ -16,7 +16,7 @@ import {
   GRPCUnauthenticatedError,
   GRPCUnknownError,
 } from 'etcd3';
-import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 
 interface Rule {
@@ -137,7 +137,7 @@ function withoutInternals(text: string): string {
 /** Converts an error of etcd. `what` names the call, `where` the key or the endpoint; errors of the connection name `endpoint`. */
 export function storeError(thrown: unknown, what: string, where: string, endpoint?: string): PhotonError {
   if (thrown instanceof PhotonError) return thrown;
-  const text = thrown instanceof Error ? thrown.message : String(thrown);
+  const text = asPhotonError(thrown).message;
   const rule = rules.find((rule) => thrown instanceof rule.kind && (rule.text?.test(text) ?? true));
   const detail = withoutInternals(text);
   if (rule) {

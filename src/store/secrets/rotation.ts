@@ -13,10 +13,8 @@ import type { ClusterStore, KeyValue, Log } from '#platform/ports.ts';
 import type { Write } from '#store/commit.ts';
 import { decrypt, encrypt } from './cipher.ts';
 
-type Place = ClusterStore;
-
 /** Reads the record of the master keys; undefined if the cluster has none. Throws `invalid_record`. */
-export async function readMasterKeys({ clusterId, store }: Place, revision?: number): Promise<Entry<MasterKeys> | undefined> {
+export async function readMasterKeys({ clusterId, store }: ClusterStore, revision?: number): Promise<Entry<MasterKeys> | undefined> {
   const key = keyOf(clusterId, 'master-keys');
   const [kv] = (await store.list(key, revision === undefined ? {} : { revision })).kvs;
   const parsed = kv && parseEntry(clusterId, kv);
@@ -29,7 +27,7 @@ export async function readMasterKeys({ clusterId, store }: Place, revision?: num
  * after `signal`, or because the record `entry` has changed.
  */
 export async function encryptAgain(
-  { clusterId, log, store }: Place & { log: Log },
+  { clusterId, log, store }: ClusterStore & { log: Log },
   { entry, from, to }: { entry: Entry<MasterKeys>; from: MasterKey; to: MasterKey },
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -40,7 +38,7 @@ export async function encryptAgain(
     const record = parseRecord(clusterId, 'secret-value', kv);
     if (record && record.key_id !== from.id) return true;
     const value =
-      record && attempt(() => encodeRecord(encrypt(to, clusterId, record, decrypt(from, clusterId, record, record.ciphertext))));
+      record && unlessThrown(() => encodeRecord(encrypt(to, clusterId, record, decrypt(from, clusterId, record, record.ciphertext))));
     if (value === undefined) {
       log.warn({ key }, 'could not encrypt a value again: its record is damaged. Set the secret again');
       return true;
@@ -54,12 +52,8 @@ export async function encryptAgain(
   return true;
 }
 
-function attempt(convert: () => string): string | undefined {
-  return unlessThrown(convert);
-}
-
 /** Deletes the cluster's own keys, so that controllers create new ones. Keeps those that one of the master keys `kept` decrypts. */
-export async function ownKeyDeletions({ clusterId, store }: Place, kept: readonly string[]): Promise<Write[]> {
+export async function ownKeyDeletions({ clusterId, store }: ClusterStore, kept: readonly string[]): Promise<Write[]> {
   const list = async (kind: 'secret' | 'secret-value') => (await store.list(prefixOf(clusterId, kind, clusterScope))).kvs;
   const [records, values] = [await list('secret'), await list('secret-value')];
   const nameOf = ({ key }: KeyValue): string | undefined => parseKey(clusterId, key)?.ids['name'];

@@ -27,6 +27,7 @@ import type { Clock, ClusterStore, Guard, KeyValue } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 import type { Write } from '#store/commit.ts';
+import { succeeds } from '#platform/promises.ts';
 import { decrypt, encrypt, setAgain } from './cipher.ts';
 import { findUsers } from './uses.ts';
 
@@ -171,12 +172,7 @@ export class Vault {
       const { expect, key, versions } = await this.#record(content);
       if (mode === 'create' && expect !== 0) throw new PhotonError('already_exists', 'exists already', { where: secretTitle(content) });
       // Setting the same value again repairs a damaged record.
-      isChanged =
-        versions[0]?.version !== version ||
-        (await this.value(content).then(
-          () => false,
-          () => true,
-        ));
+      isChanged = versions[0]?.version !== version || !(await succeeds(this.value(content)));
       if (!isChanged) return true;
       const users = versions.length < keptVersions ? [] : await findUsers(this.#options, scope, [name]);
       const blocks = blocksOf(content.value.length);

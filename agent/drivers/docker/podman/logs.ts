@@ -5,6 +5,7 @@ import { type FileHandle, open, stat } from 'node:fs/promises';
 import { addAbortSignal, Readable } from 'node:stream';
 import { positionOf } from '#plan/logs/docker-frames.ts';
 import { systemClock } from '#platform/time/clock.ts';
+import { unlessMissing } from '#platform/system/files.ts';
 
 export interface LogsQuery {
   follow: boolean;
@@ -34,7 +35,7 @@ type Format = LogsQuery & { isRaw: boolean };
 
 async function* framesOf(path: string, format: Format, isClosed: () => boolean): AsyncGenerator<Buffer> {
   for (let { tail } = format; ; tail = undefined) {
-    const file = await open(path).catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? undefined : Promise.reject(error)));
+    const file = await unlessMissing(open(path), undefined);
     if (!file) return;
     try {
       const first = tail === undefined ? 0 : await startOfLast(file, tail);

@@ -15,7 +15,6 @@ import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { enginesOf, listEngines } from '#agent/core/engines.ts';
 import { openDrivers } from '#agent/loops/drivers.ts';
 import { createPacketFilter } from '#agent/network/firewall/nft.ts';
-import { LogFiles } from './processes/log-file.ts';
 import { LocalStarter } from './processes/supervisor.ts';
 import { openMemoryFiles } from './secrets/memory.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
@@ -28,10 +27,9 @@ const ownStopS = 2;
 export async function clean(config: AgentConfig, { volumes }: { volumes: boolean }): Promise<void> {
   const [clock, log] = [systemClock, silentLog];
   const files = new StateFiles(diskFiles, log, () => clock.now());
-  const logFiles = new LogFiles(pathsOf(config.data_dir).processes, clock);
-  const starter = new LocalStarter({ dataDir: config.data_dir, clock, files, logs: logFiles });
+  const starter = new LocalStarter({ dataDir: config.data_dir, clock, files });
   await starter.endForgotten();
-  const engines = listEngines(enginesOf(openDrivers({ config, clock, log, files, starter, logFiles })));
+  const engines = listEngines(enginesOf(openDrivers({ config, clock, log, files, starter })));
   const results = await Promise.allSettled(engines.map((engine) => empty(engine, volumes)));
   // The sidecar and Caddy.
   for (const { spec } of await starter.list()) {

@@ -107,7 +107,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   if (caddy.mode !== 'off') await handOnWaiting(log);
   const sidecarUser =
     config.mesh.enabled && process.getuid?.() === 0 ? await findSidecarUser(config, await starter.list(), log) : undefined;
-  const drivers = openDrivers({ config, clock: systemClock, log, files, starter, logFiles: outputs });
+  const drivers = openDrivers({ config, clock: systemClock, log, files, starter });
   const engines = enginesOf(drivers);
   const own = await openOwnStore(config, credentials, asking, { log, files });
   const [policy, facts] = [await openPolicy(config), await machineFacts()];

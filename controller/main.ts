@@ -122,7 +122,7 @@ function networkOf({ api, cluster }: ControllerSettings, { store, endpoints }: P
     ownAddresses: addressesOf,
     machineAnswers,
     reachAgent: async (nodeId, address) =>
-      reachAgent({ ...(await findAgent(store, cluster.cluster_id, nodeId, systemClock.now())), ...address }),
+      reachAgent({ ...(await findAgent({ store, clusterId: cluster.cluster_id }, nodeId, systemClock.now())), ...address }),
   };
 }
 

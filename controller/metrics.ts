@@ -68,17 +68,11 @@ export function createControllerMetrics(registry: Registry): ControllerMetrics {
 
 function watch(registry: Registry, controller: Controller): void {
   const gauge = <L extends string>(name: string, help: string, labelNames: L[], read: (metric: Gauge<L>) => void): void => {
-    const metric: Gauge<L> = new Gauge({
-      name,
-      help,
-      labelNames,
-      registers: [],
-      collect: () => {
-        metric.reset();
-        read(metric);
-      },
-    });
-    registry.registerMetric(metric);
+    const collect = (): void => {
+      metric.reset();
+      read(metric);
+    };
+    const metric: Gauge<L> = new Gauge({ name, help, labelNames, registers: [registry], collect });
   };
   gauge('photoncloud_controller_leader', '1 if this controller leads, else 0.', [], (metric) => metric.set(controller.leads() ? 1 : 0));
   gauge('photoncloud_controller_store_revision', 'The newest revision of the store that the controller has read.', [], (metric) =>

@@ -7,6 +7,7 @@ import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#mod
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { type CallCount, sumOfCalls } from '#plan/explain/usage/calls.ts';
 import { asPhotonError } from '#model/core/errors.ts';
+import { closeServer } from '#platform/net/health-server.ts';
 import { listenAtPath } from './io/listen.ts';
 
 /** A service that the mesh agent serves. */
@@ -72,13 +73,7 @@ export async function serveAdmin(path: string, answers: Replaceable): Promise<{ 
   const limits = { headersTimeout: 5000, requestTimeout: 30_000, keepAliveTimeout: 5000 };
   const server = createServer(limits, containEach('admin_request', onRequest));
   await listenAtPath(server, path, { mode: 0o600, where: path, expected: 'a path in an existing, writable directory' });
-  return {
-    close: () =>
-      new Promise((resolve) => {
-        server.close(() => resolve());
-        server.closeAllConnections();
-      }),
-  };
+  return { close: () => closeServer(server) };
 }
 
 type Route = (answers: Replaceable, service: string, instance: string | undefined, req: IncomingMessage) => Later<object | undefined>;

@@ -1,13 +1,12 @@
 // Reads the instances of the services that apps wait for after a boot, and tries the ports of those on other nodes.
 // Guarantees: reads only while an app waits and the store is trusted. No pass waits for it.
-import { parseRecords } from '#model/validation/parse-entry.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
-import { prefixOf } from '#model/core/keys.ts';
 import { awaitedServices, calledAddressOf } from '#plan/apps/instances/boot.ts';
 import type { DependencyView } from '#plan/core/node/snapshot.ts';
 import type { Timer } from '#platform/ports.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
+import { getRecords } from '#store/read.ts';
 
 const everyMs = 1000;
 
@@ -61,8 +60,7 @@ export class Dependencies implements Part {
   }
 
   async #instancesOf(service: string): Promise<DependencyView[]> {
-    const { clusterId, store } = this.#options;
-    const records = parseRecords(clusterId, 'instance', (await store.list(prefixOf(clusterId, 'instance', service))).kvs);
+    const records = await getRecords(this.#options, 'instance', service);
     return Promise.all(records.map(async (record) => ({ record, isReachable: await this.#isReachable(record) })));
   }
 

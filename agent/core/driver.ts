@@ -3,7 +3,6 @@ import type { Readable, Writable } from 'node:stream';
 import type { AgentConfig } from '#agent/config/config.ts';
 import type { DebugRequest, TerminalSize } from '#api/debug-protocol.ts';
 import type { LocalPolicy } from './policy.ts';
-import type { LogFiles } from '#agent/processes/log-file.ts';
 import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
@@ -69,8 +68,6 @@ export interface DriverContext {
   files: StateFiles;
   /** Starts detached processes. */
   starter: LocalStarter;
-  /** The output of those processes. */
-  logFiles: LogFiles;
 }
 
 /** Builds a driver without waiting for another program. Returns undefined if it is disabled. Throws `invalid_config`. */

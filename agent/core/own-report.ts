@@ -5,7 +5,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
 import type { ClusterStore, Guard } from '#platform/ports.ts';
-import { commit } from '#store/commit.ts';
+import { commitOne } from '#store/commit.ts';
 
 export interface OwnReportOptions extends ClusterStore {
   nodeId: string;
@@ -38,9 +38,9 @@ export class OwnReport<K extends 'calls' | 'order-report' | 'tls-report'> {
     const fence = guard();
     if (!record || !fence) return before;
     this.#reported = undefined;
-    const [outcome] = await commit(store, [{ writes: [{ key, value: encodeRecord(record), expect }] }], { fence: [fence] });
-    if (outcome?.status === 'failed') throw outcome.error;
-    if (outcome?.status !== 'done') return undefined;
+    const outcome = await commitOne(store, { writes: [{ key, value: encodeRecord(record), expect }] }, fence);
+    if (outcome.status === 'failed') throw outcome.error;
+    if (outcome.status !== 'done') return undefined;
     this.#reported = { record, modRevision: outcome.revision };
     return record;
   }

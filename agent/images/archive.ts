@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto';
 import type { PushRequest } from '#api/image-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { isObject } from '#model/core/json.ts';
+import { isObject, parseJsonObject } from '#model/core/json.ts';
 
 const block = 512;
 /** How gzip, bzip2, xz and zstd begin, in hex. Docker would unpack them, beyond the announced size. */
@@ -40,13 +40,9 @@ export async function* archiveOf({ id, sizes }: PushRequest, tag: string, sent: 
 }
 
 function layerDigestsIn(config: Buffer): unknown[] | undefined {
-  try {
-    const { rootfs } = JSON.parse(config.toString('utf8')) as { rootfs: unknown };
-    const digests = isObject(rootfs) ? (rootfs['diff_ids'] ?? []) : undefined;
-    return Array.isArray(digests) ? digests : undefined;
-  } catch {
-    return undefined;
-  }
+  const rootfs = parseJsonObject(config.toString('utf8'))?.['rootfs'];
+  const digests = isObject(rootfs) ? (rootfs['diff_ids'] ?? []) : undefined;
+  return Array.isArray(digests) ? digests : undefined;
 }
 
 function file(name: string, content: Buffer): Buffer[] {

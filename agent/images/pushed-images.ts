@@ -11,6 +11,7 @@ import type { Clock, Log } from '#platform/ports.ts';
 import type { PushStore } from '#agent/core/driver.ts';
 import type { Part } from '#agent/core/part.ts';
 import { archiveOf } from './archive.ts';
+import type { ImageCleaner } from './image-cleaner.ts';
 
 export interface PushedImagesOptions {
   clock: Clock;
@@ -23,11 +24,7 @@ export interface PushedImagesOptions {
 }
 
 interface Follower {
-  cleaner: {
-    isOpenTo(stack: undefined, id: string): boolean | undefined;
-    knows(id: string): boolean;
-    notePulled(name: string, id: string): Promise<void>;
-  };
+  cleaner: Pick<ImageCleaner, 'isOpenTo' | 'knows' | 'notePulled'>;
   onChange: () => void;
 }
 

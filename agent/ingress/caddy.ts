@@ -48,8 +48,10 @@ export function createCaddyAdmin(admin: string): CaddyAdmin {
       return await send(target, method, path, body);
     } catch (cause) {
       seen = undefined;
-      const message = asPhotonError(cause).message;
-      throw new PhotonError('caddy_unreachable', `Caddy's admin API does not answer: ${message}`, { where: admin, cause });
+      throw new PhotonError('caddy_unreachable', `Caddy's admin API does not answer: ${asPhotonError(cause).message}`, {
+        where: admin,
+        cause,
+      });
     }
   };
   const refused = (what: string, { status, text }: Answer): PhotonError =>

@@ -11,7 +11,7 @@ import type { Assignment, JobOutput } from '#model/core/generated.ts';
 import { reportedKeyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { Engines } from '#agent/core/engines.ts';
-import { commit } from '#store/commit.ts';
+import { commitOne } from '#store/commit.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 
@@ -123,10 +123,7 @@ export class TaskOutputs implements Part {
     }
     followed.triedSinceMs ??= clock.monotonic();
     const over = problem === undefined || clock.monotonic() - followed.triedSinceMs >= giveUpMs;
-    if (!over) {
-      this.#again(followed, retryMs);
-      return;
-    }
+    if (!over) return this.#again(followed, retryMs);
     if (problem !== undefined)
       log.warn({ instance: followed.name, problem }, 'could not save the output of a task; the task ends without it');
     followed.kept = true;
@@ -175,14 +172,12 @@ export class TaskOutputs implements Part {
       ...(cut && { cut }),
       written_at: timestamp(clock.now()),
     };
-    const [outcome] = await commit(store, [{ writes: [{ key, value: encodeRecord(record), expect: followed.modRevision }] }], {
-      fence: [fence],
-    });
-    if (outcome?.status === 'done') {
+    const outcome = await commitOne(store, { writes: [{ key, value: encodeRecord(record), expect: followed.modRevision }] }, fence);
+    if (outcome.status === 'done') {
       Object.assign(followed, { modRevision: outcome.revision, text });
       return undefined;
     }
     followed.modRevision = undefined;
-    return outcome?.status === 'failed' ? outcome.error.explain() : 'another program changed the record at the same time';
+    return outcome.status === 'failed' ? outcome.error.explain() : 'another program changed the record at the same time';
   }
 }

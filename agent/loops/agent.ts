@@ -122,7 +122,7 @@ export class Agent {
     const { actions, dependencies, orders, probes, snapshots } = this.#parts;
     const { executor } = actions;
     const reboot = { dependencies: dependencies.views, isShuttingDown: this.#shutdown !== undefined };
-    const { snapshot } = await snapshots.make({
+    const snapshot = await snapshots.make({
       reading,
       storeOutage,
       full,

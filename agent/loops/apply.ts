@@ -67,23 +67,10 @@ export interface ApplyContext {
 
 const processStopS = 10;
 
-type UnitActions =
-  | 'ensure_network'
-  | 'remove_network'
-  | 'ensure_image'
-  | 'fetch_secrets'
-  | 'write_secrets'
-  | 'signal_unit'
-  | 'remove_secrets'
-  | 'create_unit'
-  | 'start_unit'
-  | 'pre_stop'
-  | 'stop_unit'
-  | 'remove_unit'
-  | 'remove_image';
+type SomeHandlers = Partial<Handlers<NodeAction>>;
 
 export function createHandlers(context: ApplyContext): Handlers<NodeAction> {
-  return { ...unitHandlers(context), ...otherHandlers(context) };
+  return { ...unitHandlers(context), ...networkHandlers(context), ...caddyHandlers(context) };
 }
 
 /** Returns the digest of the image. */
@@ -120,7 +107,7 @@ export async function pullForOrder(context: ApplyContext, order: VolumeOrder, na
   await ensureImage(context, provided(storeOf(engines, 'images'), 'images'), asked, signal, mayUse);
 }
 
-function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitActions> {
+function unitHandlers(context: ApplyContext) {
   const { interfaces, images, created, restarts, hooks, cleaner, secretCache, secretFiles } = context;
   const engine = (driver: DriverName): Engine => {
     const found = interfaces.engines[driver];
@@ -190,12 +177,10 @@ function unitHandlers(context: ApplyContext): Pick<Handlers<NodeAction>, UnitAct
       forgetImages(context, [image, ...names]);
       await provided(storeOf(interfaces.engines, 'images'), 'images').remove(names);
     },
-  };
+  } satisfies SomeHandlers;
 }
 
-type CaddyActions = 'fetch_route_secret' | 'issue_route_certificate' | 'start_caddy' | 'stop_caddy' | 'put_routes' | 'remove_routes';
-
-function caddyHandlers({ config, interfaces, paths, secretCache }: ApplyContext): Pick<Handlers<NodeAction>, CaddyActions> {
+function caddyHandlers({ config, interfaces, paths, secretCache }: ApplyContext) {
   return {
     fetch_route_secret: async ({ id, rootsPem, secret }) => {
       const value = await signerOf(interfaces).routeSecret(secret);
@@ -216,10 +201,10 @@ function caddyHandlers({ config, interfaces, paths, secretCache }: ApplyContext)
       await caddyOf(interfaces).put(path, value);
     },
     remove_routes: () => caddyOf(interfaces).remove(caddyServerPath),
-  };
+  } satisfies SomeHandlers;
 }
 
-function otherHandlers(context: ApplyContext): Omit<Handlers<NodeAction>, UnitActions> {
+function networkHandlers(context: ApplyContext) {
   const { interfaces, config, filter, localCalls, paths, identity, bundle, mesh, sidecarNames } = context;
   const sidecarOf = (service: string) => interfaces.sidecar(adminSocket(config, paths, service));
   // Asks for a reload without waiting for it: a stopped sidecar reads its files when it starts. If the request is lost, the planner
@@ -268,8 +253,7 @@ function otherHandlers(context: ApplyContext): Omit<Handlers<NodeAction>, UnitAc
     },
     // After SIGTERM the sidecar would wait for a replacement.
     stop_sidecar: ({ isForShutdown, process }) => endProcess(interfaces, process, 'SIGINT', isForShutdown),
-    ...caddyHandlers(context),
-  };
+  } satisfies SomeHandlers;
 }
 
 /** Returns `store`, or throws if it is missing: the planner asks only for what the row of an enabled driver claims. */

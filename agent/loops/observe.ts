@@ -2,12 +2,13 @@
 // Guarantees: only observes and decides nothing. An engine that hangs delays only one pass; until it answers, later passes treat it as
 // unknown. Caddy delays a pass only briefly, and its late answer starts another pass. Sidecars delay only the first pass: later ones use
 // the last answer while the next request runs, and a changed answer starts another pass.
-import type { CaddyAdmin, Clock, ObservedProcess, ProcessStarter, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
+import type { Clock, ObservedProcess, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { CaddyFeature, DriverName } from '#model/core/generated.ts';
 import { failureOf } from '#model/explain/of-error.ts';
 import type { NodeSnapshot, Observed, ServedView } from '#plan/core/node/snapshot.ts';
-import { type Engines, listEngines } from '#agent/core/engines.ts';
+import { listEngines } from '#agent/core/engines.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 
 const enginePatienceMs = 15_000;
 const briefPatienceMs = 300;
@@ -142,12 +143,7 @@ export interface Machine {
   caddyFeatures: readonly CaddyFeature[];
 }
 
-export interface ObserverInterfaces {
-  clock: Clock;
-  engines: Engines;
-  processes: ProcessStarter;
-  caddy?: CaddyAdmin;
-  sidecar: (socketPath: string) => SidecarAdmin;
+export interface ObserverInterfaces extends Pick<AgentInterfaces, 'caddy' | 'clock' | 'engines' | 'processes' | 'sidecar'> {
   /** Called when an answer arrived too late for its pass: start another one. */
   onLate: () => void;
 }
@@ -231,15 +227,8 @@ export class Observer {
     const known = this.#sidecars.get(path);
     if (known) return known;
     const admin = this.#interfaces.sidecar(path);
-    const made = {
-      admin,
-      services: new LatestAnswer({
-        clock: this.#interfaces.clock,
-        what: 'the sidecar',
-        ask: () => admin.services(),
-        onLate: this.#interfaces.onLate,
-      }),
-    };
+    const { clock, onLate } = this.#interfaces;
+    const made = { admin, services: new LatestAnswer({ clock, what: 'the sidecar', ask: () => admin.services(), onLate }) };
     this.#sidecars.set(path, made);
     return made;
   }

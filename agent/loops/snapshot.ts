@@ -85,7 +85,7 @@ export class SnapshotMaker {
     this.#revocations = options.revocations;
   }
 
-  async make(request: SnapshotRequest): Promise<{ snapshot: NodeSnapshot }> {
+  async make(request: SnapshotRequest): Promise<NodeSnapshot> {
     const { reading, storeOutage, executor, probes, full, dependencies, isShuttingDown } = request;
     this.#isShuttingDown = isShuttingDown;
     if (full) this.#addresses = undefined;
@@ -150,7 +150,7 @@ export class SnapshotMaker {
       probes,
     );
     this.#memory = remember(base, work, probes, () => interfaces.random.next());
-    return { snapshot: { ...base, memory: this.#memory, portsInUse: await this.#portsInUse(base) } };
+    return { ...base, memory: this.#memory, portsInUse: await this.#portsInUse(base) };
   }
 
   /** Returns a function that adds to a certificate whether it is revoked, or its CA superseded. */

@@ -7,7 +7,7 @@ import { imageKey } from '#plan/core/node/images-view.ts';
 import { secretVersionsOf } from '#plan/apps/instances/secrets.ts';
 import { hasMeshPorts } from '#plan/network/sidecars/sidecars.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
@@ -28,6 +28,7 @@ import {
 import type { CopyIds, NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { commit, type Outcome, type Write } from '#store/commit.ts';
 import type { Session } from '#agent/store/session.ts';
+import { getRecord } from '#store/read.ts';
 
 export interface ReportView {
   snapshot: NodeSnapshot;
@@ -193,12 +194,8 @@ export class Reporter {
   /** Returns whether everything was written. */
   async #write(view: ReportView, fence: Guard, pending: readonly Pending[]): Promise<boolean> {
     if (pending.length === 0) return true;
-    const outcomes = await commit(
-      this.#options.store,
-      pending.map(({ write }) => ({ writes: [write] })),
-      { fence: [fence] },
-    );
-    return this.#settle(view, pending, outcomes);
+    const groups = pending.map(({ write }) => ({ writes: [write] }));
+    return this.#settle(view, pending, await commit(this.#options.store, groups, { fence: [fence] }));
   }
 
   /** Reads records that are not cached yet, a few at a time. */
@@ -215,13 +212,11 @@ export class Reporter {
   }
 
   async #readInstance({ name, assignment: { instance_id: id, service } }: LocalInstance, readAtMs: number): Promise<void> {
-    const { clusterId, nodeId, store } = this.#options;
-    const [{ kv }, last] = await Promise.all([
-      store.get(keyOf(clusterId, 'instance', service, id)),
+    const [record, last] = await Promise.all([
+      getRecord(this.#options, 'instance', service, id),
       this.#read('instance-report', this.#keyOf(service, id)),
     ]);
-    const parsed = kv && parseEntry(clusterId, kv);
-    const instance = parsed?.ok && parsed.kind === 'instance' && parsed.entry.record.node_id === nodeId ? parsed.entry.record : undefined;
+    const instance = record?.node_id === this.#options.nodeId ? record : undefined;
     this.#instances.set(name, { instance, last, readAtMs });
   }
 

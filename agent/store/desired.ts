@@ -31,7 +31,7 @@ import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfSto
 import type { Mirror } from '#store/mirror.ts';
 import type { AgentPaths } from '#agent/config/config.ts';
 import { CallRulesReader } from './call-rules.ts';
-import { desiredStateText, readDesiredState, readKnownStore, writeDesiredState, writeKnownStore } from './persisted-state.ts';
+import { desiredStateText, readDesiredState, readKnownStore, writeKnownStore } from './persisted-state.ts';
 import type { StoreReading } from '#agent/core/part.ts';
 
 export interface DesiredStateOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'log' | 'nodeId'> {
@@ -145,7 +145,7 @@ export class DesiredStateReader {
     this.#desired = withResting(withEnded(withBegun(left, work), work), work, isShuttingDown);
     const text = desiredStateText(bootId, this.#desired);
     if (text !== this.#keptText) {
-      await writeDesiredState(files, paths, text);
+      await files.write(paths.desired, text, 0o600);
       this.#keptText = text;
     }
     const memory = this.#store;

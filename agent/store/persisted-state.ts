@@ -133,11 +133,6 @@ export function desiredStateText(bootId: string, whole: DesiredState): string {
   return `${JSON.stringify({ boot_id: bootId, desired, runs } satisfies KeptDesiredState)}\n`;
 }
 
-/** Writes a text from `desiredStateText`. */
-export function writeDesiredState(files: Files, paths: AgentPaths, text: string): Promise<void> {
-  return files.write(paths.desired, text, 0o600);
-}
-
 function withEach(desired: DesiredState, change: (one: Assignment) => Assignment): DesiredState {
   return { ...desired, assignments: desired.assignments.map(change), leaving: desired.leaving.map(change) };
 }

@@ -1,7 +1,6 @@
 // What the agent gives to its drivers, on real files and processes.
-import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import type { AgentConfig } from '#agent/config/config.ts';
 import type { DriverContext } from '#agent/core/driver.ts';
-import { LogFiles } from '#agent/processes/log-file.ts';
 import { LocalStarter } from '#agent/processes/supervisor.ts';
 import { silentLog as log } from '#platform/silent-log.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -24,6 +23,5 @@ export function driverContextOf({ clusterId, dataDir, docker, nodeId, startsUnit
   const usual = configOf(nodeId, { data_dir: dataDir });
   const config = { ...usual, cluster: { ...usual.cluster, cluster_id: clusterId }, docker: { ...usual.docker, ...docker } };
   const files = new StateFiles(diskFiles, log, () => clock.now());
-  const logFiles = new LogFiles(pathsOf(dataDir).processes, clock);
-  return { config, clock, log, files, logFiles, starter: new LocalStarter({ dataDir, clock, files, logs: logFiles, startsUnits }) };
+  return { config, clock, log, files, starter: new LocalStarter({ dataDir, clock, files, startsUnits }) };
 }

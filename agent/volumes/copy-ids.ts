@@ -16,7 +16,7 @@ export async function requireCopies(find: FindCopy | undefined, node: string, co
   for (const [source, id] of Object.entries(copies)) if (find && !isSameCopy(id, await find(source, false))) volumes.push(source);
   if (volumes.length === 0) return;
   const problem = `the data of ${volumes.join(', ')} is missing on node ${node}, or is not the copy that the app last used`;
-  throw new PhotonError('copy_missing', problem, { facts: { volumes }, ...(next !== undefined && { next }) });
+  throw new PhotonError('copy_missing', problem, { facts: { volumes }, next });
 }
 
 interface StartedCopiesOptions {

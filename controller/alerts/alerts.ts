@@ -24,7 +24,7 @@ import { findProblems } from '#plan/explain/problems/problems.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
 import type { ClusterPorts, Guard, KeyValue, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
-import { commit } from '#store/commit.ts';
+import { commitOne } from '#store/commit.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Delivery } from './send.ts';
 
@@ -92,7 +92,7 @@ export class Alerts {
     const channels = names('alert-channel');
     for (const name of this.#progress.keys()) if (!channels.has(name)) this.#progress.delete(name);
     for (const [name, { key, modRevision }] of names('alert-state'))
-      if (!channels.has(name) && lead.fence) await commit(store, [{ writes: [{ key, expect: modRevision }] }], { fence: [lead.fence] });
+      if (!channels.has(name) && lead.fence) await commitOne(store, { writes: [{ key, expect: modRevision }] }, lead.fence);
     if (channels.size === 0) return;
     // Without an answer, a full store does not count as repaired.
     this.#access = await this.#options.inspect().catch(() => this.#access);
@@ -145,14 +145,14 @@ export class Alerts {
     if (lead?.term !== term) return false;
     if (!lead.fence || sameJson(state, saved.state)) return true;
     const write = { key: keyOf(clusterId, 'alert-state', state.name), expect: saved.modRevision, value: encodeRecord(state) };
-    const [outcome] = await commit(store, [{ writes: [write] }], { fence: [lead.fence] });
-    if (outcome?.status === 'failed') {
+    const outcome = await commitOne(store, { writes: [write] }, lead.fence);
+    if (outcome.status === 'failed') {
       if (outcome.error.code === 'store_full') return true;
       throw outcome.error;
     }
-    if (outcome?.status === 'done') progress.saved = { state, modRevision: outcome.revision };
+    if (outcome.status === 'done') progress.saved = { state, modRevision: outcome.revision };
     else this.#progress.delete(state.name);
-    return outcome?.status === 'done';
+    return outcome.status === 'done';
   }
 
   async #send(channel: AlertChannel, alert: Alert): Promise<string | undefined> {

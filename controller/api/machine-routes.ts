@@ -30,8 +30,9 @@ import { readAddresses, withSource, writeSource } from '#controller/nodes/node-a
 import { fromFastify } from '#controller/api/http/errors.ts';
 import * as bodies from '#controller/api/http/request-body.ts';
 import type { SecretsApi } from '#controller/secrets/secrets-api.ts';
-import { denied, isDone, type Signing } from '#controller/certificates/sign.ts';
+import { denied, type Signing } from '#controller/certificates/sign.ts';
 import { advertised } from '#controller/api/http/tls-listener.ts';
+import { isDone } from '#store/commit.ts';
 
 const atOnce = 16;
 const maxQueued = 1024;
@@ -273,10 +274,9 @@ export class MachineRoutes {
   }
 
   async #addresses({ nodeId }: NodeCaller, body: unknown): Promise<Answer> {
-    const { clusterId, store } = this.#options;
     const { peers } = bodies.readAddressesRequest(body);
     if (this.#fetched.fail(nodeId) === 'limited') return limited;
-    return { status: 200, body: { addresses: await readAddresses(store, clusterId, peers) } };
+    return { status: 200, body: { addresses: await readAddresses(this.#options, peers) } };
   }
 
   #images({ nodeId }: NodeCaller, body: unknown): Answer {

@@ -100,9 +100,7 @@ class Rclone {
 
   #failure(what: string): PhotonError {
     const next = advice.find(([pattern]) => pattern.test(this.#said))?.[1];
-    return new PhotonError('process_failed', `the controller's rclone ${what}:${this.#said || ' it gave no reason'}`, {
-      ...(next && { next }),
-    });
+    return new PhotonError('process_failed', `the controller's rclone ${what}:${this.#said || ' it gave no reason'}`, { next });
   }
 }
 

@@ -13,38 +13,14 @@ import { sourceAddressesOf } from '#plan/install/ufw.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { openMirror } from '#store/mirror.ts';
 
-export interface ClusterCache {
-  environment(): ClusterMeta['environment'] | undefined;
-  /** Returns a guard that holds only in a store of this cluster; undefined if the store's cluster is another one or unknown. */
-  ofOurStore(): Guard | undefined;
-  /** Returns the API addresses of the live controllers, in the order of their ids. */
-  controllers(): string[];
-  liveControllers(): Controller[];
-  masterKeys(): Entry<MasterKeys> | undefined;
-  /** Calls the handler after each change of these two. */
-  onKeysChange(handler: () => void): void;
-  node(nodeId: string): Entry<Node> | undefined;
-  /** Returns the addresses from which the nodes connect, sorted. */
-  nodeAddresses(): string[];
-  /** Calls the handler after each change of these addresses. */
-  onAddressesChange(handler: () => void): void;
-  /** Certificates that are refused now. */
-  readonly revoked: { has(fingerprint: string): boolean };
-  /** Returns the record that revokes a certificate, now or later. */
-  revocation(fingerprint: string): KeyValue | undefined;
-  /** Returns why an operator has barred this service from certificates on that node; undefined if it is not barred. */
-  barred(subject: string, nodeId: string): string | undefined;
-  /** Returns the record of a revoked certificate; undefined if there is none, or only an invalid one. */
-  revocationOf(fingerprint: string): RevokedCertificate | undefined;
-  close(): void;
-}
+export type ClusterCache = ReturnType<typeof openClusterCache>;
 
 export interface ClusterCacheOptions extends ClusterPorts {
   /** Called with the value of `mtls/ca`, at first and after each change; undefined if the key does not exist. */
   onAuthorities: (kv: KeyValue | undefined) => void;
 }
 
-export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
+export function openClusterCache(options: ClusterCacheOptions) {
   const { store, clusterId, clock, onAuthorities } = options;
   const [caKey, metaKey] = [keyOf(clusterId, 'ca'), keyOf(clusterId, 'cluster')];
   const ofKeys = [keyOf(clusterId, 'master-keys'), prefixOf(clusterId, 'controller')];
@@ -86,32 +62,41 @@ export function openClusterCache(options: ClusterCacheOptions): ClusterCache {
   mirror.onChange((change) => retryOnce('record', () => takeAll(change)));
   return {
     environment: () => meta?.environment,
-    ofOurStore: () => {
+    /** Returns a guard that holds only in a store of this cluster; undefined if the store's cluster is another one or unknown. */
+    ofOurStore: (): Guard | undefined => {
       const kv = mirror.get(metaKey);
       return kv && { key: metaKey, modRevision: kv.modRevision };
     },
+    /** Returns the API addresses of the live controllers, in the order of their ids. */
     controllers: () => [...controllers].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, { api }]) => api),
     liveControllers: () => [...controllers.values()],
     masterKeys: () => masterKeys,
-    onKeysChange: (handler) =>
+    /** Calls the handler after each change of these two. */
+    onKeysChange: (handler: () => void): void =>
       void mirror.onChange(({ changes }) => {
         if (changes.some(({ key }) => ofKeys.some((prefix) => key.startsWith(prefix)))) handler();
       }),
-    node: (nodeId) => nodes.get(keyOf(clusterId, 'node', nodeId)),
+    node: (nodeId: string) => nodes.get(keyOf(clusterId, 'node', nodeId)),
+    /** Returns the addresses from which the nodes connect, sorted. */
     nodeAddresses: () => [...new Set([...nodes.keys()].flatMap(sourcesAt))].sort(),
-    onAddressesChange: (handler) => void (onAddresses = handler),
+    /** Calls the handler after each change of these addresses. */
+    onAddressesChange: (handler: () => void): void => void (onAddresses = handler),
+    /** Certificates that are refused now. */
     revoked: {
-      has: (fingerprint) => {
+      has: (fingerprint: string) => {
         const record = revoked.get(keyOf(clusterId, 'revoked-certificate', fingerprint));
         return record !== undefined && isRefused(record, clock.now());
       },
     },
-    revocation: (fingerprint) => mirror.get(keyOf(clusterId, 'revoked-certificate', fingerprint)),
-    barred: (subject, nodeId) =>
+    /** Returns the record that revokes a certificate, now or later. */
+    revocation: (fingerprint: string) => mirror.get(keyOf(clusterId, 'revoked-certificate', fingerprint)),
+    /** Returns why an operator has barred this service from certificates on that node; undefined if it is not barred. */
+    barred: (subject: string, nodeId: string) =>
       [...revoked.values()].find(
         (record) => record.reissue === false && record.subject === subject && (record.node_id ?? nodeId) === nodeId,
       )?.reason,
-    revocationOf: (fingerprint) => revoked.get(keyOf(clusterId, 'revoked-certificate', fingerprint)),
+    /** Returns the record of a revoked certificate; undefined if there is none, or only an invalid one. */
+    revocationOf: (fingerprint: string) => revoked.get(keyOf(clusterId, 'revoked-certificate', fingerprint)),
     close: () => mirror.close(),
   };
 }

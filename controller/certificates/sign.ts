@@ -20,7 +20,7 @@ import { type SpiffeIdentity, spiffeId } from '#pki/spiffe.ts';
 import { previousCertificates } from '#plan/certificates/lifetime.ts';
 import { checkReissue } from '#plan/certificates/revocation.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
-import type { Outcome, Write, WriteGroup } from '#store/commit.ts';
+import { isDone, type Write, type WriteGroup } from '#store/commit.ts';
 import { LatestBindings } from './certificate-bindings.ts';
 import type { ClusterCache } from './cluster-cache.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
@@ -220,12 +220,6 @@ export function revocationWrite(
 export function refuseForeignNames({ askedNames }: CertificateRequest, subject: string): void {
   const foreign = [...askedNames.uris.filter((uri) => uri !== subject), ...askedNames.dns, ...askedNames.ips];
   if (foreign.length + askedNames.others > 0) throw denied(`the certificate request asks for names other than ${subject}`);
-}
-
-/** Checks whether it was written; false if the caller must decide again. Throws other errors. */
-export function isDone(outcome: Outcome): boolean {
-  if (outcome.status === 'failed') throw outcome.error;
-  return outcome.status === 'done';
 }
 
 export function denied(message: string): PhotonError {

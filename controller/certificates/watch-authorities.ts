@@ -3,13 +3,14 @@
 // read it or as the latest certificate on record shows. Without a record, this controller's CA becomes the cluster's.
 import type { ClusterPorts, KeyValue } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
-import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { firstRecord } from '#pki/ca/authority-record.ts';
+import { getRecords } from '#store/read.ts';
 
 export interface AuthorityWatchOptions extends Omit<ClusterPorts, 'random'> {
   authorities: CaDirectory;
@@ -35,8 +36,8 @@ export class AuthorityWatch {
   /** Applies the value of `mtls/ca`, perhaps from a mirror; undefined if the key does not exist. */
   async take(kv: KeyValue | undefined): Promise<void> {
     if (!kv) return this.#writeFirstRecord();
-    const parsed = parseEntry(this.#options.clusterId, kv);
-    if (parsed?.ok && parsed.kind === 'ca') this.#apply(parsed.entry.record);
+    const record = parseRecord(this.#options.clusterId, 'ca', kv);
+    if (record) this.#apply(record);
     else await this.#keepPrevious(kv);
   }
 
@@ -78,14 +79,9 @@ export class AuthorityWatch {
 
   /** Returns the CA of the latest certificate on record. */
   async #latestIssuer(): Promise<string | undefined> {
-    const { store, clusterId } = this.#options;
-    const prefixes = [prefixOf(clusterId, 'service-certificate'), prefixOf(clusterId, 'node-certificate')];
-    const lists = await Promise.all(prefixes.map((prefix) => store.list(prefix)));
+    const lists = await Promise.all([getRecords(this.#options, 'service-certificate'), getRecords(this.#options, 'node-certificate')]);
     let latest: { caId: string; at: number } | undefined;
-    for (const kv of lists.flatMap(({ kvs }) => kvs)) {
-      const parsed = parseEntry(clusterId, kv);
-      if (!parsed?.ok || (parsed.kind !== 'service-certificate' && parsed.kind !== 'node-certificate')) continue;
-      const { ca_id: caId, last_rotated_at: text } = parsed.entry.record;
+    for (const { ca_id: caId, last_rotated_at: text } of lists.flat()) {
       const at = parseTimestamp(text) ?? 0;
       if (!latest || at > latest.at) latest = { caId, at };
     }

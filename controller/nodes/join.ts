@@ -7,7 +7,7 @@ import type { Guard, KeyValue } from '#platform/ports.ts';
 import { isLoopback, normalizedIp, senderOf } from '#model/core/address.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord, parseRecords } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JoinUse, Node, WaitingMachine } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -31,12 +31,11 @@ import {
   type ClaimedNode,
 } from '#plan/nodes/admission.ts';
 import { revocationsOf } from '#plan/certificates/revocation.ts';
-import type { Write } from '#store/commit.ts';
+import { isDone, type Write } from '#store/commit.ts';
 import { machineToReplace } from '#plan/nodes/waiting-machines.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import {
   denied,
-  isDone,
   refuseForeignNames,
   revocationWrite,
   type Signed,
@@ -289,8 +288,7 @@ export class Joining {
   /** Revokes the certificates of the machine that had the node id before. */
   #replaced(kv: KeyValue | undefined, by: string): Write[] {
     const { clusterId, clock } = this.#options;
-    const parsed = kv && parseEntry(clusterId, kv);
-    const nodes = parsed?.ok && parsed.kind === 'node-certificate' ? [parsed.entry.record] : [];
+    const nodes = parseRecords(clusterId, 'node-certificate', kv ? [kv] : []);
     return revocationsOf({ nodes, issued: [] }, { reason: 'replaced', by, atMs: clock.now(), reissue: false }).map((record) =>
       revocationWrite(this.#options, record),
     );

@@ -4,24 +4,18 @@ import type { NodeAddress } from '#api/protocol.ts';
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Node } from '#model/core/generated.ts';
-import { keyOf } from '#model/core/keys.ts';
-import type { Store } from '#platform/ports.ts';
+import type { ClusterStore, Store } from '#platform/ports.ts';
+import { getRecord } from '#store/read.ts';
 
 /** Reads the addresses of `peers` (see `AddressesRequest`), and leaves out those without one. Throws store_*. */
-export async function readAddresses(store: Store, clusterId: string, peers: readonly string[]): Promise<NodeAddress[]> {
-  const read = async (key: string) => {
-    const { kv } = await store.get(key);
-    return kv && parseEntry(clusterId, kv);
-  };
+export async function readAddresses(cluster: ClusterStore, peers: readonly string[]): Promise<NodeAddress[]> {
   const addresses: NodeAddress[] = [];
   for (const [id = '', ...ids] of peers.map((peer) => peer.split('/'))) {
-    const node = await read(keyOf(clusterId, 'node', id));
-    if (!node?.ok || node.kind !== 'node' || node.entry.record.joined_from !== undefined) continue;
-    const found = ids.length > 0 ? await read(keyOf(clusterId, 'instance', ...ids)) : undefined;
-    const instance = found?.ok && found.kind === 'instance' ? found.entry.record : undefined;
-    const { api_port: apiPort, ip } = node.entry.record;
+    const node = await getRecord(cluster, 'node', id);
+    if (!node || node.joined_from !== undefined) continue;
+    const instance = ids.length > 0 ? await getRecord(cluster, 'instance', ...ids) : undefined;
+    const { api_port: apiPort, ip } = node;
     const meshPort = instance?.node_id === id && instance.state === 'ready' ? instance.mesh_port : undefined;
     addresses.push({ node_id: id, ip, ports: [apiPort, meshPort].filter((port) => port !== undefined) });
   }

@@ -16,7 +16,7 @@ import type { Person } from '#plan/access/person.ts';
 import { isSealed, type KeyAnswer, type KeyRequest, keysInUse, lostKeys, neededKeys, startRotation } from '#plan/secrets/master-keys.ts';
 import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/shares.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
-import type { Write } from '#store/commit.ts';
+import { isDone, type Write } from '#store/commit.ts';
 import { ownKeyDeletions, readMasterKeys } from '#store/secrets/rotation.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { type Keyring, type KeyringOptions, keyTitle, lacksKey, noKey } from './keyring.ts';
@@ -162,9 +162,7 @@ export class KeyApi {
   }
 
   async #commit(writes: readonly Write[], act: Omit<Act, 'result'>): Promise<void> {
-    const outcome = await this.#options.audit.commit({ writes }, [{ ...act, result: 'done' }]);
-    if (outcome.status === 'failed') throw outcome.error;
-    if (outcome.status !== 'done')
+    if (!isDone(await this.#options.audit.commit({ writes }, [{ ...act, result: 'done' }])))
       throw new PhotonError('conflict', 'another rotation has continued meanwhile', { next: 'Run the command again' });
   }
 }

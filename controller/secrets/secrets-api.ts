@@ -1,18 +1,18 @@
 // Gives secrets to people, and to the nodes of the instances that use them.
 // Guarantees: a node gets exactly the versions that one of its assignments, routes or orders names, as the store itself has it now, and the login
 // for its image. A person's reads, changes and refused requests are audited, and so is each internal certificate.
-import {
-  type BackupKeysAnswer,
-  type BackupKeysRequest,
-  type DigestsRequest,
-  type InstanceSecretsAnswer,
-  type InstanceSecretsRequest,
-  type PublicKeyRequest,
-  type LoginRequest,
-  type RouteSecretAnswer,
-  type RouteSecretRequest,
-  type SecretsAnswer,
-  type SecretsRequest,
+import type {
+  BackupKeysAnswer,
+  BackupKeysRequest,
+  DigestsRequest,
+  InstanceSecretsAnswer,
+  InstanceSecretsRequest,
+  PublicKeyRequest,
+  LoginRequest,
+  RouteSecretAnswer,
+  RouteSecretRequest,
+  SecretsAnswer,
+  SecretsRequest,
 } from '#api/protocol.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';

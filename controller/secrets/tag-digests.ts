@@ -1,9 +1,7 @@
 // Asks registries what the tags of a stack name now, for a person who deploys it.
 // Guarantees: uses only the logins that hold for this stack. A deployer causes no request to loopback beyond the grant of a service.
 import type { DigestsRequest } from '#api/protocol.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { keyOf } from '#model/core/keys.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { loopbackPortOf } from '#plan/images/registry-addresses.ts';
@@ -14,6 +12,7 @@ import type { ClusterStore } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { currentLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
+import { getRecord } from '#store/read.ts';
 
 interface Ports extends ClusterStore {
   vault: Vault;
@@ -40,9 +39,7 @@ export function digestsFor(ports: Ports, person: Person, { stack, tags }: Digest
   return Promise.all(tags.map(answerFor));
 }
 
-async function isGranted({ clusterId, store }: Ports, stack: string, name: string, port: number): Promise<boolean> {
-  const found = await Promise.all((['service', 'grant'] as const).map((kind) => store.get(keyOf(clusterId, kind, name))));
-  const [service, grant] = found.map(({ kv }) => kv && parseEntry(clusterId, kv));
-  if (!service?.ok || service.kind !== 'service' || !grant?.ok || grant.kind !== 'grant') return false;
-  return service.entry.record.stack === stack && grant.entry.record.access.includes(`loopback:${port}`);
+async function isGranted(ports: Ports, stack: string, name: string, port: number): Promise<boolean> {
+  const [service, grant] = await Promise.all([getRecord(ports, 'service', name), getRecord(ports, 'grant', name)]);
+  return service?.stack === stack && grant !== undefined && grant.access.includes(`loopback:${port}`);
 }

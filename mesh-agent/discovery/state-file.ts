@@ -1,6 +1,7 @@
 // Small JSON files that survive a restart.
 // Guarantees: writes to one file run one after another; an unreadable file, or one with another format, counts as missing.
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
+import { KeyedMutex } from '#platform/keyed-mutex.ts';
 
 export interface StateFile {
   read(): Promise<unknown>;
@@ -11,19 +12,14 @@ export interface StateFile {
 const form = 1;
 
 export function stateFile(files: StateFiles, path: string): StateFile {
-  let last: Promise<void> = Promise.resolve();
-  const after = (run: () => Promise<void>): Promise<void> => {
-    const next = last.then(run, run);
-    last = next.catch(() => undefined);
-    return next;
-  };
+  const turns = new KeyedMutex();
   return {
     read: async () => {
       const found = (await files.readAs(path, asJson)) as { form?: number; value?: unknown } | null | undefined;
       return found?.form === form ? found.value : undefined;
     },
-    write: (value) => after(() => files.write(path, JSON.stringify({ form, value }), 0o600)),
-    remove: () => after(() => files.remove(path)),
+    write: (value) => turns.take(path, () => files.write(path, JSON.stringify({ form, value }), 0o600)),
+    remove: () => turns.take(path, () => files.remove(path)),
   };
 }
 

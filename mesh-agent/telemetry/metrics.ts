@@ -2,23 +2,9 @@
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { CallTally } from './call-counters.ts';
 
-export interface MeshMetrics {
-  inboundConnections: Counter<'service' | 'transport'>;
-  inboundOpen: Gauge<'service'>;
-  /** `rule`: the access rule that refused a caller. */
-  refusals: Counter<'service' | 'reason' | 'rule'>;
-  handshakes: Counter<'service' | 'side' | 'result'>;
-  bytes: Counter<'service' | 'side' | 'direction'>;
-  unreadBytes: Gauge<'client'>;
-  calls: CallTally;
-  dnsQueries: Counter<'result'>;
-  retries: Counter<'source' | 'target'>;
-  certificateExpiry: Gauge<'service'>;
-  problems: Gauge<'service'>;
-  staleSeconds: Gauge;
-}
+export type MeshMetrics = ReturnType<typeof createMeshMetrics>;
 
-export function createMeshMetrics(registry: Registry): MeshMetrics {
+export function createMeshMetrics(registry: Registry) {
   const name = (suffix: string): string => `photoncloud_mesh_${suffix}`;
   const counter = <L extends string>(suffix: string, help: string, labelNames: L[]): Counter<L> =>
     new Counter({ name: name(suffix), help, labelNames, registers: [registry] });

@@ -95,7 +95,7 @@ function isName(value: unknown): value is string {
 /** Resolves if the server has the key of one of the node's certificates. Sends no request. Throws `api_unreachable`. */
 export async function reachAgent(server: AgentServer): Promise<void> {
   const socket = await openSocket(server, undefined, new AbortController().signal).catch((error: unknown) => {
-    throw unreachable(server, addressOf(server), error);
+    throw unreachable(server, error);
   });
   socket.destroySoon();
 }
@@ -110,7 +110,7 @@ export async function requestUpgrade(request: AgentRequest, headers: OutgoingHtt
       limitMs,
     );
   } catch (error) {
-    throw unreachable(server, addressOf(server), error);
+    throw unreachable(server, error);
   }
 }
 
@@ -119,9 +119,8 @@ export async function requestUpgrade(request: AgentRequest, headers: OutgoingHtt
  * messages at once, without waiting for anything else.
  */
 export async function openChannel({ headers, own, path, server, signal, answerMs: limitMs = answerMs }: AgentRequest): Promise<WebSocket> {
-  const where = addressOf(server);
   const socket = await openSocket(server, own, signal, limitMs).catch((error: unknown) => {
-    throw unreachable(server, where, error);
+    throw unreachable(server, error);
   });
   const options = { createConnection: () => socket, headers, maxPayload: longestItem, perMessageDeflate: false, autoPong: false };
   const channel = new WebSocket(`ws://agent${path}`, options);
@@ -144,7 +143,7 @@ export async function openChannel({ headers, own, path, server, signal, answerMs
     });
     channel.on('error', (error) => {
       inTime();
-      reject(unreachable(server, where, error));
+      reject(unreachable(server, error));
     });
   });
 }
@@ -161,7 +160,6 @@ type Fields = Record<string, unknown>;
  */
 export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]> {
   const { server } = request;
-  const where = addressOf(server);
   const { response } = await requestUpgrade(request, {});
   if (response.statusCode !== 200) throw await readAgentError(response, server, request.answerMs);
   let rest = '';
@@ -173,7 +171,7 @@ export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]
       yield lines.flatMap(parseLine);
     }
   } catch (error) {
-    throw unreachable(server, where, error);
+    throw unreachable(server, error);
   } finally {
     response.destroy();
   }
@@ -238,10 +236,9 @@ async function readAgentError(response: IncomingMessage, server: AgentServer, li
   });
 }
 
-function unreachable({ name }: AgentServer, where: string, cause: unknown): PhotonError {
-  const reason = asPhotonError(cause).message;
-  return new PhotonError('api_unreachable', `no answer from ${name}: ${reason}`, {
-    where,
+function unreachable(server: AgentServer, cause: unknown): PhotonError {
+  return new PhotonError('api_unreachable', `no answer from ${server.name}: ${asPhotonError(cause).message}`, {
+    where: addressOf(server),
     next: 'Check that the agent runs, and that no firewall blocks this port',
     cause,
   });

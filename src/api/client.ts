@@ -18,9 +18,9 @@ export interface ApiCall {
   own?: { certPem: string; keyPem: string };
   body?: object;
   /** For the whole exchange; 15 s by default. */
-  timeoutMs?: number;
+  timeoutMs?: number | undefined;
   /** In bytes; 64 KiB by default. */
-  largestAnswer?: number;
+  largestAnswer?: number | undefined;
 }
 
 /** A controller's response, with any status; `controllerError` turns an unsuccessful one into an error. */
@@ -53,7 +53,7 @@ export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
 
 /** Turns a connection error into a message with advice. */
 export function unreachable(api: string, error: unknown): PhotonError {
-  return new PhotonError('api_unreachable', `no answer: ${reasonOf(error)}`, { where: api, cause: error, ...adviceOn(error) });
+  return new PhotonError('api_unreachable', `no answer: ${reasonOf(error)}`, { where: api, cause: error, next: adviceOn(error) });
 }
 
 /** Parses a JSON object; empty for any other text, as then only the status counts. */
@@ -93,15 +93,15 @@ export function isUntrusted(error: unknown): boolean {
   return untrustedCertificate.test((error as NodeJS.ErrnoException | undefined)?.code ?? '');
 }
 
-function adviceOn(error: unknown): { next?: string } {
+function adviceOn(error: unknown): string | undefined {
   const { code = '' } = error as NodeJS.ErrnoException;
   if (isUntrusted(error))
-    return { next: "The server at this address has no certificate of this cluster's CA. Check that the address is a controller's" };
+    return "The server at this address has no certificate of this cluster's CA. Check that the address is a controller's";
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return { next: "Add this host to `names` in the controller's [api] section, or use a name that its certificate contains" };
+    return "Add this host to `names` in the controller's [api] section, or use a name that its certificate contains";
   if (unreachableAddress.test(code))
-    return { next: 'Check that a controller runs there, that this is its `--api-listen`, and that no firewall blocks it' };
-  return {};
+    return 'Check that a controller runs there, that this is its `--api-listen`, and that no firewall blocks it';
+  return undefined;
 }
 
 function reasonOf(error: unknown): string {

@@ -209,12 +209,11 @@ export class ClusterAgents {
 
   /** Asks the agent itself, or a controller if the agent can't be reached from here. */
   async *#ask<T>(nodeId: string, path: string, signal: AbortSignal, read: (request: AgentRequest) => AsyncGenerator<T>): AsyncGenerator<T> {
-    const { clock, clusterId, store } = this.#options;
     const own = await this.#identityFor(path);
     if (!this.#relayed.has(nodeId)) {
       let isAnswered = false;
       try {
-        const server = await findAgent(store, clusterId, nodeId, clock.now());
+        const server = await findAgent(this.#options, nodeId, this.#options.clock.now());
         for await (const part of read({ server, own, path, signal })) {
           isAnswered = true;
           yield part;

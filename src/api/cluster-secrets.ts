@@ -5,9 +5,8 @@ import { internalCa, largestSecretBytes, type SecretContent, type SecretId, secr
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/logins.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
-import { type ApiAnswer, callApi } from './client.ts';
+import { type ApiAnswer, type ApiCall, callApi } from './client.ts';
 import { openIdentity, type PersonOptions, withController } from './person.ts';
-import type { ClientIdentity } from './clients/register.ts';
 import {
   type DigestsRequest,
   mostTags,
@@ -45,8 +44,9 @@ export class ClusterSecrets {
 
   static async open(options: PersonOptions): Promise<ClusterSecrets> {
     const own = await openIdentity(options);
+    const call = { path: paths.secrets, own, largestAnswer: secretMessageBytes };
     return new ClusterSecrets(
-      (...requests) => withController(options, (api, roots) => askEach(requests, (body) => askAt(api, roots, own, body))),
+      (...requests) => withController(options, (api, roots) => askEach(requests, (body) => post(api, { ...call, roots, body }))),
       () => own.close(),
     );
   }
@@ -116,8 +116,9 @@ async function askEach(requests: readonly Request[], ask: (request: Request) => 
   return answers;
 }
 
-async function askAt(api: string, roots: string, own: ClientIdentity, body: Request): Promise<SecretsAnswer> {
-  const answer = await callApi(api, { method: 'POST', path: paths.secrets, roots, own, body, largestAnswer: secretMessageBytes });
+/** Sends a request, and returns the fields of a successful answer. */
+async function post(api: string, call: Omit<ApiCall, 'method'>): Promise<ApiAnswer['fields']> {
+  const answer = await callApi(api, { method: 'POST', ...call });
   if (answer.status !== 200) throw errorOf(api, answer);
   return answer.fields;
 }
@@ -125,11 +126,7 @@ async function askAt(api: string, roots: string, own: ClientIdentity, body: Requ
 /** Implements `askAboutKey` of operations. */
 export async function askAboutKey(options: PersonOptions, body: KeyRequest, apis?: readonly string[]): Promise<KeyAnswer> {
   const own = await openIdentity(options);
-  const ask = async (api: string, roots: string): Promise<KeyAnswer> => {
-    const answer = await callApi(api, { method: 'POST', path: paths.masterKey, roots, own, body });
-    if (answer.status !== 200) throw errorOf(api, answer);
-    return answer.fields;
-  };
+  const ask = (api: string, roots: string): Promise<KeyAnswer> => post(api, { path: paths.masterKey, roots, own, body });
   try {
     return await withController(options, ask, apis);
   } finally {
@@ -150,6 +147,5 @@ function requestOf(action: SecretsRequest['action'], content: SecretContent): Se
 function errorOf(api: string, { fields, status }: ApiAnswer): PhotonError {
   const { code, message = `the controller answered ${status}`, next } = fields as Partial<Record<string, string>>;
   const known = finalCodes.find((one) => one === code);
-  const details = { ...(!known && { where: api }), ...(next !== undefined && { next }) };
-  return new PhotonError(known ?? 'api_unreachable', message, details);
+  return new PhotonError(known ?? 'api_unreachable', message, { where: known ? undefined : api, next });
 }

@@ -27,9 +27,7 @@ export interface FoundRoot {
 
 /** Finds a root with one of these fingerprints (lower-case hex), from the chain that a controller presents. */
 export async function findRoot(api: string, fingerprints: readonly string[], timeoutMs = 10_000): Promise<FoundRoot> {
-  const { chain, localAddress } = await handshake(new URL(api), timeoutMs).catch((error: unknown) => {
-    throw unreachable(api, error);
-  });
+  const { chain, localAddress } = await handshake(api, timeoutMs);
   const fingerprintsShown = chain.map((certificate) => fingerprintSha256(certificate));
   const root = chain[fingerprintsShown.findIndex((fingerprint) => fingerprints.includes(fingerprint))];
   if (!root) {
@@ -48,9 +46,7 @@ export async function findRoot(api: string, fingerprints: readonly string[], tim
 
 /** Returns the root that a server presents, for a person to confirm. `isPublic`: this machine trusts the server's certificate already. */
 export async function presentedRoot(api: string, timeoutMs: number): Promise<{ rootPem: string; fingerprint: string; isPublic: boolean }> {
-  const { chain, isPublic } = await handshake(new URL(api), timeoutMs).catch((error: unknown) => {
-    throw unreachable(api, error);
-  });
+  const { chain, isPublic } = await handshake(api, timeoutMs);
   const root = chain.at(-1) ?? Buffer.alloc(0);
   return { rootPem: writePem(root, 'CERTIFICATE'), fingerprint: fingerprintSha256(root), isPublic };
 }
@@ -65,12 +61,7 @@ export async function askForRoots(apis: readonly string[], fingerprints: readonl
   for (const api of apis) {
     try {
       const { rootPem } = await findRoot(api, fingerprints, timeoutMs);
-      const { fields } = await callApi(api, {
-        method: 'GET',
-        path: paths.ca,
-        roots: rootPem,
-        ...(timeoutMs !== undefined && { timeoutMs }),
-      });
+      const { fields } = await callApi(api, { method: 'GET', path: paths.ca, roots: rootPem, timeoutMs });
       const { bundle_pem: bundle } = fields;
       for (const root of readCertificates(rootPem + (typeof bundle === 'string' ? bundle : '')))
         if (fingerprints.includes(fingerprintSha256(root))) found.set(fingerprintSha256(root), writePem(root, 'CERTIFICATE'));
@@ -83,13 +74,17 @@ export async function askForRoots(apis: readonly string[], fingerprints: readonl
   return [...found.values()].join('');
 }
 
-/** Makes a TLS handshake and sends nothing else. */
-function handshake(
-  { hostname, port }: URL,
-  timeoutMs: number,
-): Promise<{ chain: Buffer[]; localAddress: string | undefined; isPublic: boolean }> {
+interface Handshake {
+  chain: Buffer[];
+  localAddress: string | undefined;
+  isPublic: boolean;
+}
+
+/** Makes a TLS handshake and sends nothing else. Rejects with `api_unreachable`. */
+function handshake(api: string, timeoutMs: number): Promise<Handshake> {
+  const { hostname, port } = new URL(api);
   const host = hostname.replace(/^\[|\]$/g, '');
-  return new Promise((resolve, reject) => {
+  return new Promise<Handshake>((resolve, reject) => {
     const name = isIP(host) === 0 ? { servername: host } : {};
     // Accept any certificate here: the caller checks the fingerprints before it sends anything.
     const socket: TLSSocket = connect(
@@ -106,14 +101,12 @@ function handshake(
       giveUp();
       reject(new Error('the connection closed before the handshake was complete'));
     });
-  });
+  }).catch((error: unknown) => Promise.reject(unreachable(api, error)));
 }
 
 /** Fetches the roots from a controller, and accepts only those whose fingerprints are in the store's record. Throws as `askForRoots` does. */
 export function askForTrustedRoots(controllers: readonly Controller[], authorities: CertificateAuthorities | undefined): Promise<string> {
   const fingerprints = authorities ? trustedRoots(authorities).map(({ fingerprint_sha256 }) => fingerprint_sha256) : [];
-  return askForRoots(
-    controllers.flatMap(({ api }) => api),
-    fingerprints,
-  );
+  const apis = controllers.flatMap(({ api }) => api);
+  return askForRoots(apis, fingerprints);
 }

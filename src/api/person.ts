@@ -1,13 +1,13 @@
 // How a person reaches the APIs of a cluster: with which certificate, and at which controllers.
-import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
-import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { findRoot } from './find-root.ts';
 import { type ClientIdentity, type ClientOptions, registerClient } from '#api/clients/register.ts';
+import { getRecord, getRecords } from '#store/read.ts';
+import type { ClusterStore } from '#platform/ports.ts';
 
 /** The cluster to ask, and the person on whose behalf to ask. */
 export interface PersonOptions extends Pick<ClientOptions, 'clock' | 'clusterId' | 'random' | 'store' | 'user'> {
@@ -24,20 +24,18 @@ export async function openIdentity(options: PersonOptions): Promise<ClientIdenti
 }
 
 /** Returns the URLs of the live controllers. */
-export async function controllerApis({ clusterId, store }: Pick<PersonOptions, 'clusterId' | 'store'>): Promise<string[]> {
-  const controllers = (await store.list(prefixOf(clusterId, 'controller'))).kvs.flatMap((one) => parseEntry(clusterId, one) ?? []);
-  return controllers.flatMap((one) => (one.ok && one.kind === 'controller' ? one.entry.record.api : []));
+export async function controllerApis(cluster: ClusterStore): Promise<string[]> {
+  return (await getRecords(cluster, 'controller')).flatMap(({ api }) => api);
 }
 
 /** Calls `use` with each live controller and its root, or with those at `only`, until a call does not throw `api_unreachable`. */
 export async function withController<R>(
-  { clusterId, store }: Pick<PersonOptions, 'clusterId' | 'store'>,
+  cluster: ClusterStore,
   use: (api: string, rootPem: string) => Promise<R>,
   only?: readonly string[],
 ): Promise<R> {
-  const [apis, { kv }] = await Promise.all([controllerApis({ clusterId, store }), store.get(keyOf(clusterId, 'ca'))]);
-  const authorities = kv && parseEntry(clusterId, kv);
-  const roots = authorities?.ok && authorities.kind === 'ca' ? trustedRoots(authorities.entry.record) : [];
+  const [apis, authorities] = await Promise.all([controllerApis(cluster), getRecord(cluster, 'ca')]);
+  const roots = authorities ? trustedRoots(authorities) : [];
   const fingerprints = roots.map(({ fingerprint_sha256 }) => fingerprint_sha256);
   let last: unknown = new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
   for (const api of only ?? apis) {
@@ -54,8 +52,6 @@ export async function withController<R>(
 }
 
 /** Returns the record of the person's own certificate, if `store credentials` has listed it. */
-export async function listedCertificate({ certificate, clusterId, store }: PersonOptions): Promise<ClientCertificate | undefined> {
-  if (!certificate) return undefined;
-  const { kv } = await store.get(keyOf(clusterId, 'client-certificate', fingerprintSha256(certificate.certPem)));
-  return parseRecord(clusterId, 'client-certificate', kv);
+export async function listedCertificate({ certificate, ...cluster }: PersonOptions): Promise<ClientCertificate | undefined> {
+  return certificate && getRecord(cluster, 'client-certificate', fingerprintSha256(certificate.certPem));
 }

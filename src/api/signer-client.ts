@@ -63,16 +63,10 @@ export function createSigner(options: SignerOptions): Signer {
   return {
     sign: (request) => sign(options, request),
     roots: (fingerprints) => askForRoots(apisOf(options), fingerprints, options.timeoutMs),
-    reportRefusals: (refusals) => {
-      const body: RefusalsReport = { refusals: [...refusals] };
-      return ask(options, paths.refusals, body, checkAccepted);
-    },
+    reportRefusals: (refusals) => ask(options, paths.refusals, { refusals: [...refusals] } satisfies RefusalsReport, checkAccepted),
     routeSecret: (id) => askForRoute(options, id),
     routeCertificate: async (host, csrPem) => (await askForRoute(options, { host, csr_pem: csrPem })).toString(),
-    neededImages: (images) => {
-      const body: ImagesRequest = { images: [...images] };
-      return ask(options, paths.images, body, readNeededImages);
-    },
+    neededImages: (images) => ask(options, paths.images, { images: [...images] } satisfies ImagesRequest, readNeededImages),
     secrets: (service, instance) => {
       const body: InstanceSecretsRequest = { service, instance_id: instance };
       return ask({ ...options, largestAnswer: mostSecrets * secretMessageBytes }, paths.instanceSecrets, body, readSecrets);
@@ -86,8 +80,7 @@ export function reportDebug(options: SignerOptions, report: DebugReport): Promis
 }
 
 function readNeededImages(api: string, answer: ApiAnswer): string[] {
-  if (answer.status !== 200) throw controllerError(api, answer);
-  const { needed } = answer.fields as ImagesAnswer;
+  const { needed } = fieldsOf(api, answer) as ImagesAnswer;
   if (Array.isArray(needed)) return needed;
   throw new PhotonError('api_unreachable', 'this controller does not know now which images the cluster needs', { where: api });
 }
@@ -113,8 +106,8 @@ export function askBackupKeys(
 
 function askForRoute(options: SignerOptions, body: RouteSecretRequest): Promise<Buffer> {
   return ask({ ...options, largestAnswer: secretMessageBytes }, paths.routeSecrets, body, (api, answer) => {
-    const { value } = answer.fields as Partial<RouteSecretAnswer>;
-    if (answer.status !== 200 || typeof value !== 'string') throw controllerError(api, answer);
+    const { value } = fieldsOf(api, answer) as Partial<RouteSecretAnswer>;
+    if (typeof value !== 'string') throw controllerError(api, answer);
     return Buffer.from(value, 'base64');
   });
 }
@@ -131,18 +124,20 @@ export function reportPush(options: SignerOptions, report: PushReport): Promise<
 
 /** Returns the addresses of other nodes. */
 export function askAddresses(options: SignerOptions, request: AddressesRequest): Promise<NodeAddress[]> {
-  return ask(options, paths.addresses, request, (api, answer) => {
-    if (answer.status !== 200) throw controllerError(api, answer);
-    return answer.fields['addresses'] as NodeAddress[];
-  });
+  return ask(options, paths.addresses, request, (api, answer) => fieldsOf(api, answer)['addresses'] as NodeAddress[]);
 }
 
 /** Asks for a registry login. Never rejects: a public image needs no controller. */
 export function askLogin(options: SignerOptions, request: LoginRequest): Promise<ClusterLogin> {
-  return ask(options, paths.login, request, (api, answer): ClusterLogin => {
-    if (answer.status !== 200) throw controllerError(api, answer);
-    return answer.fields;
-  }).catch((thrown: unknown) => ({ problem: asPhotonError(thrown).describe() }));
+  return ask<ClusterLogin>(options, paths.login, request, fieldsOf).catch((thrown: unknown) => ({
+    problem: asPhotonError(thrown).describe(),
+  }));
+}
+
+/** Returns the fields of a successful answer, and throws the error of any other. */
+function fieldsOf(api: string, answer: ApiAnswer): ApiAnswer['fields'] {
+  if (answer.status !== 200) throw controllerError(api, answer);
+  return answer.fields;
 }
 
 function checkAccepted(api: string, answer: ApiAnswer): void {
@@ -166,8 +161,7 @@ function sign(options: SignerOptions, { service, csrPem, inUse }: Parameters<Sig
 /** Asks for the store's endpoints, as the controllers reach it. */
 export function askStoreEndpoints(options: SignerOptions): Promise<string[]> {
   return ask(options, paths.cluster, undefined, (api, answer) => {
-    if (answer.status !== 200) throw controllerError(api, answer);
-    const { endpoints } = answer.fields as Partial<ClusterFacts>;
+    const { endpoints } = fieldsOf(api, answer) as Partial<ClusterFacts>;
     if (Array.isArray(endpoints) && endpoints.every((one) => /^https?:\/\/[^/]+:\d+$/.test(one))) return endpoints;
     throw new PhotonError('api_unreachable', 'the response does not follow the API', { where: api, expected: 'endpoints of the store' });
   });
@@ -191,8 +185,7 @@ async function ask<T>(
     try {
       const own = { certPem, keyPem };
       const what = body ? ({ method: 'POST', body } as const) : ({ method: 'GET' } as const);
-      const call = { ...what, path, roots: bundlePem, own, ...(timeoutMs && { timeoutMs }), ...(largestAnswer && { largestAnswer }) };
-      const answer = await callApi(api, call);
+      const answer = await callApi(api, { ...what, path, roots: bundlePem, own, timeoutMs, largestAnswer });
       const result = read(api, answer);
       onAnswer?.(api, controllersIn(answer));
       return result;
@@ -219,7 +212,7 @@ export function combinedError(problems: readonly PhotonError[]): PhotonError {
   if (more.length === 0) return first;
   const each = problems.map(({ where, message }) => `${where}: ${message}`).join('; ');
   return new PhotonError('api_unreachable', `none of the ${problems.length} known controllers can serve the request: ${each}`, {
-    ...(first.next !== undefined && { next: first.next }),
+    next: first.next,
     cause: first,
   });
 }

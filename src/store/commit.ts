@@ -67,10 +67,17 @@ export async function commit(store: Store, groups: readonly WriteGroup[], option
   return outcomes;
 }
 
-function bytesOf(group: WriteGroup): number {
+/** Writes one group as `commit` does, and returns its outcome. `fence`: a further condition, such as that of a leader. */
+export async function commitOne(store: Store, group: WriteGroup, ...fence: Guard[]): Promise<Outcome> {
+  const [outcome] = await commit(store, [group], { fence });
+  return outcome as Outcome;
+}
+
+/** Returns an upper estimate of a group's size in a transaction. */
+export function bytesOf(group: WriteGroup): number {
   let bytes = 0;
-  for (const write of group.writes) bytes += guardBytes(guardOf(write)) + operationBytes(operationOf(write));
-  for (const guard of group.guards ?? []) bytes += guardBytes(guard);
+  for (const guard of guardsOf(group)) bytes += guardBytes(guard);
+  for (const write of group.writes) bytes += operationBytes(operationOf(write));
   return bytes;
 }
 
@@ -162,10 +169,8 @@ class Batch {
   }
 
   #transact(): Promise<TransactionResult> {
-    const writes = this.#groups.flatMap(({ group }) => group.writes);
-    const guards = new Map<string, Guard>();
-    for (const guard of this.#groups.flatMap(({ group }) => group.guards ?? [])) guards.set(JSON.stringify(guard), guard);
-    return this.#store.transact([...this.#fence, ...guards.values(), ...writes.map(guardOf)], writes.map(operationOf));
+    const all = mergeGroups(this.#groups.map(({ group }) => group));
+    return this.#store.transact([...this.#fence, ...guardsOf(all)], all.writes.map(operationOf));
   }
 
   /** Waits for the store by a read, up to the deadline of a call, and returns its error, if any. */
@@ -182,10 +187,7 @@ class Batch {
       if (this.#responseLost && isWritten(group, current)) {
         return { status: 'done', revision: revisionOf(group, current, result.revision) };
       }
-      if (fenced) return { status: 'fenced' };
-      const guards = [...(group.guards ?? []), ...group.writes.map(guardOf)];
-      if (guards.every((guard) => holds(guard, current.get(guard.key)))) return undefined;
-      return { status: 'conflict', current: new Map(guards.map(({ key }) => [key, current.get(key)])) };
+      return fenced ? { status: 'fenced' } : conflictOf(group, current);
     });
   }
 
@@ -201,6 +203,30 @@ class Batch {
       return !outcome;
     });
   }
+}
+
+/** Checks whether a group was written; false if the caller must decide again. Throws the error of a failure. */
+export function isDone(outcome: Outcome): boolean {
+  if (outcome.status === 'failed') throw outcome.error;
+  return outcome.status === 'done';
+}
+
+/** Returns one group with the writes of all, and each of their guards once. */
+export function mergeGroups(groups: readonly WriteGroup[]): WriteGroup {
+  const guards = new Map(groups.flatMap((group) => group.guards ?? []).map((guard) => [JSON.stringify(guard), guard]));
+  return { writes: groups.flatMap(({ writes }) => writes), guards: [...guards.values()] };
+}
+
+/** Returns the conflict of a group with the current values; undefined if all its guards hold. */
+export function conflictOf(group: WriteGroup, current: ReadonlyMap<string, KeyValue | undefined>): Outcome | undefined {
+  const guards = guardsOf(group);
+  if (guards.every((guard) => holds(guard, current.get(guard.key)))) return undefined;
+  return { status: 'conflict', current: new Map(guards.map(({ key }) => [key, current.get(key)])) };
+}
+
+/** Returns all conditions of a group, with those of its writes. */
+export function guardsOf(group: WriteGroup): Guard[] {
+  return [...(group.guards ?? []), ...group.writes.map(guardOf)];
 }
 
 /** Returns the guard that holds while the key has the expected revision. */

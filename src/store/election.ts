@@ -14,8 +14,6 @@ export interface Leadership {
   fence: Guard;
   /** create_revision of the leader key: grows with each new holder. */
   term: number;
-  /** Monotonic ms. */
-  since: number;
 }
 
 /** `ttlS`: the duration of the leader's lease, and so the longest time without a leader after a crash. */
@@ -118,10 +116,10 @@ export class Election {
   }
 
   #becomeLeader(lease: string, kv: KeyValue): void {
-    const { clock, key, log } = this.#options;
+    const { key, log } = this.#options;
     if (this.#leadership?.term === kv.createRevision || this.#lease.current() !== lease || !this.#isLeaseValid()) return;
     this.#depose('the leader key was created again');
-    const leadership: Leadership = { fence: { key, createRevision: kv.createRevision }, term: kv.createRevision, since: clock.monotonic() };
+    const leadership: Leadership = { fence: { key, createRevision: kv.createRevision }, term: kv.createRevision };
     this.#leadership = leadership;
     this.#watchLease(leadership);
     log.info({ term: leadership.term }, 'elected');

@@ -1,6 +1,7 @@
 // Options of a connection to the store, from the settings in configuration files. Does not load etcd's client.
 import type { Log } from '#platform/ports.ts';
 import type { PhotonError } from '#model/core/errors.ts';
+import type { ClusterSection } from '#platform/config.ts';
 import type { TlsPin } from './tls-pin.ts';
 
 /** In PEM; `cert` with its chain. */
@@ -37,13 +38,7 @@ export interface StoreOptions {
 }
 
 /** Files and user, with the names of the configuration. */
-export interface StoreSettings {
-  ca_file?: string;
-  cert_file?: string;
-  key_file?: string;
-  username?: string;
-  password_file?: string;
-}
+export type StoreSettings = Omit<ClusterSection, 'cluster_id' | 'environment' | 'endpoints'>;
 
 /** Turns http endpoints into https if `tls` is pinned. Does not read the files of the settings. */
 export function storeOptions(endpoints: readonly string[], settings: StoreSettings, tls: TlsPin): StoreOptions {

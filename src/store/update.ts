@@ -3,7 +3,7 @@
 // Callers must: decide from `current` alone in `change`, as it may run several times.
 import type { Guard, KeyValue, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { commit, type Outcome, type Write } from './commit.ts';
+import { commitOne, type Outcome, type Write } from './commit.ts';
 
 export type Decision = { put: string; lease?: string } | { delete: true } | { keep: true };
 
@@ -32,14 +32,14 @@ export async function updateRecord(
   change: (current: KeyValue | undefined) => Decision,
   options: UpdateOptions = {},
 ): Promise<Updated> {
-  const write = options.write ?? (async (one) => (await commit(store, [{ writes: [one] }], options))[0]);
+  const write = options.write ?? ((one) => commitOne(store, { writes: [one] }, ...(options.fence ?? [])));
   let { kv: before, revision } = await store.get(key);
   for (let attempt = 0; attempt < attempts; attempt++) {
     const decision = change(before);
     if ('keep' in decision || ('delete' in decision && !before)) return { before, revision, changed: false };
-    const deletion = { key, expect: before?.modRevision ?? 0 };
-    const outcome = await write('put' in decision ? putOf(deletion, decision) : deletion, before?.value);
-    switch (outcome?.status) {
+    const put = 'put' in decision && { value: decision.put, ...(decision.lease !== undefined && { lease: decision.lease }) };
+    const outcome = await write({ key, expect: before?.modRevision ?? 0, ...put }, before?.value);
+    switch (outcome.status) {
       case 'done':
         return { before, revision: outcome.revision, changed: true };
       case 'fenced':
@@ -47,14 +47,9 @@ export async function updateRecord(
       case 'failed':
         throw outcome.error;
       case 'conflict':
-      case undefined:
-        before = outcome?.current.get(key);
+        before = outcome.current.get(key);
         revision = before?.modRevision ?? revision;
     }
   }
   throw new PhotonError('conflict', `other clients changed the key during all ${attempts} attempts`, { where: key });
-}
-
-function putOf(write: { key: string; expect: number }, decision: { put: string; lease?: string }): typeof write & { value: string } {
-  return { ...write, value: decision.put, ...(decision.lease !== undefined && { lease: decision.lease }) };
 }

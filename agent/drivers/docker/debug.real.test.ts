@@ -10,7 +10,7 @@ import { noFunctions } from '#agent/testing/no-functions.ts';
 import Docker from 'dockerode';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { debugLabel, labelNames } from './container-spec.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 import { converse } from '#cli/apps/debug.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -40,7 +40,7 @@ const path = debugPath('web', 'web-0');
 const clock = new SimulatedClock();
 let handle: DockerEngineHandle;
 let docker: Docker;
-let engine: ReturnType<typeof createDockerEngine>;
+let engine: DockerEngine;
 let api: AgentApi;
 let server: AgentServer;
 let anna: ClientIdentity;
@@ -57,7 +57,7 @@ before(async () => {
   await ensureBenchImage(handle);
   docker = new Docker({ socketPath: handle.socketPath });
   const network = { appAddr: '127.0.0.1', networkPool: '10.213.0.0/16', networkPrefix: 26, filesDirectory: '/nowhere' };
-  engine = createDockerEngine({ socketPath: handle.agentSocketPath, clusterId, nodeId: 'node-1', ...network });
+  engine = new DockerEngine({ socketPath: handle.agentSocketPath, clusterId, nodeId: 'node-1', ...network });
   const labels = {
     [labelNames.cluster]: clusterId,
     [labelNames.node]: 'node-1',

@@ -7,7 +7,7 @@ import { engineSocketOf } from '#model/nodes/container-engines.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { DebugContainers } from './debug.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 import { DockerLogs } from './logs.ts';
 import { DockerStats } from './stats.ts';
 import { usageOfContainer } from './usage.ts';
@@ -21,7 +21,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
   const hasFilter = mesh.enabled && mesh.packet_filter && process.getuid?.() === 0;
   const pullGuard = hasFilter ? new PullGuard(tableOf(cluster.cluster_id, node.node_id), clock, log, docker.engine) : undefined;
   pullGuard?.start();
-  const engine = createDockerEngine({
+  const engine = new DockerEngine({
     ...common,
     appAddr: '127.0.0.1',
     networkPool: docker.network_pool,

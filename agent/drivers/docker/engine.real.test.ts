@@ -20,7 +20,7 @@ import { addressOfNumber } from '#model/core/address.ts';
 import { healthOf } from '#model/apps/defaults.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { probeTargetOf } from '#plan/apps/health/probing.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 import { confinedCalls } from '#agent/drivers/docker/api/system-calls.ts';
 import { DockerNetworks } from './networks.ts';
 import { createProber } from '#agent/apps/health/probe.ts';
@@ -37,7 +37,7 @@ let docker: Docker;
 const options = { clusterId, appAddr: '127.0.0.1', filesDirectory: join(tmpdir(), clusterId) };
 
 function engineOf(nodeId: string, networkPool = pool, networkPrefix = 28): ContainerEngine {
-  return createDockerEngine({ ...options, socketPath: handle.agentSocketPath, nodeId, networkPool, networkPrefix });
+  return new DockerEngine({ ...options, socketPath: handle.agentSocketPath, nodeId, networkPool, networkPrefix });
 }
 
 async function specOf(nodeId: string, instance: string, image: string = demoImages[0]): Promise<UnitSpec> {
@@ -492,7 +492,7 @@ describe('docker', () => {
   it('calls to an engine that accepts but does not answer time out, and its half-open event stream is detected', async () => {
     const spec = { ...options, socketPath: handle.agentSocketPath, nodeId: 'node-1', networkPool: pool, networkPrefix: 28 };
     const clock = new SimulatedClock();
-    const engine = createDockerEngine({ ...spec, timeoutMs: 500, clock });
+    const engine = new DockerEngine({ ...spec, timeoutMs: 500, clock });
     let everything = 0;
     const subscription = engine.subscribe(() => everything++);
     try {

@@ -95,13 +95,6 @@ const killTimeoutMs = 20_000;
 /** Podman reports a health check before it saves the result, and does not report one that hangs. */
 const podmanHealthMs = 2000;
 
-/** Contacts Docker only when a call needs it. Throws `invalid_config` if the pool of networks is invalid. */
-export function createDockerEngine(
-  options: DockerOptions,
-): ContainerEngine & Pick<DockerEngine, 'foreign' | 'held' | 'images' | 'oneShots' | 'storage' | 'volumes'> {
-  return new DockerEngine(options);
-}
-
 /** Facts about the engine that affect a container's limits. */
 interface EngineMachine extends EngineInfo, StorageInfo {
   NCPU: number;
@@ -130,7 +123,8 @@ interface Observed {
   untilMs: number;
 }
 
-class DockerEngine implements ContainerEngine {
+/** Contacts Docker only when a call needs it. The constructor throws `invalid_config` if the pool of networks is invalid. */
+export class DockerEngine implements ContainerEngine {
   readonly driver = 'docker';
   readonly title: string;
   readonly #options: DockerOptions;

@@ -154,8 +154,12 @@ interface Parts {
 
 /** Checks whether a directory is empty; false if the agent can't read it. */
 async function isEmpty(path: string): Promise<boolean> {
-  await using directory = await opendir(path).catch(() => undefined);
-  return (await directory?.read()) === null;
+  const directory = await opendir(path).catch(() => undefined);
+  try {
+    return (await directory?.read()) === null;
+  } finally {
+    await directory?.close();
+  }
 }
 
 async function emptyBeside(directory: string): Promise<string> {

@@ -13,7 +13,7 @@ import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { UnitCheck, UnitHealth } from '#plan/core/unit.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 
 const clusterId = `hc-${randomBytes(3).toString('hex')}`;
 const checkedImage = 'localhost/checked-app:1';
@@ -43,7 +43,7 @@ describe('health checks in containers', () => {
       networkPrefix: 28,
       filesDirectory: '/nowhere',
     };
-    engine = createDockerEngine({ socketPath: handle.agentSocketPath, ...options });
+    engine = new DockerEngine({ socketPath: handle.agentSocketPath, ...options });
     dir = await mkdtemp(join(tmpdir(), 'photoncloud-health-'));
     await chmod(dir, 0o755);
   });

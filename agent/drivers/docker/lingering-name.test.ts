@@ -9,7 +9,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 
 const name = /\/containers\/create\?name=pc-c-web-0/;
 
@@ -32,7 +32,7 @@ async function createWhileTaken(takenMs: number): Promise<{ id: string | undefin
   });
   const socketPath = join(dir, 'docker.sock');
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
-  const engine = createDockerEngine({
+  const engine = new DockerEngine({
     socketPath,
     clusterId: 'c',
     nodeId: 'n',

@@ -15,7 +15,7 @@ import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/docker
 import type { PhotonError } from '#model/core/errors.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 import { pinsDirectory } from './pins.ts';
 
 let handle: DockerEngineHandle;
@@ -41,7 +41,7 @@ after(async () => {
 function engineOf(ceiling?: string[], log = silentLog): ContainerEngine {
   const network = { appAddr: '127.0.0.1', networkPool: '10.224.0.0/16', networkPrefix: 28 };
   const node = { clusterId: 'c', nodeId: 'n', filesDirectory: join(top, 'files'), ceiling };
-  return createDockerEngine({ ...network, ...node, log, socketPath: handle.agentSocketPath });
+  return new DockerEngine({ ...network, ...node, log, socketPath: handle.agentSocketPath });
 }
 
 function create(engine: ContainerEngine, instance: string, source: string, script: string, readOnly = false): Promise<string> {

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 
 type Answer = readonly [status: number, body: object];
 
@@ -25,7 +25,7 @@ async function withEngine(
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
   try {
     const options = { clusterId: 'c', nodeId: 'n', appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
-    await use(createDockerEngine({ socketPath, filesDirectory: join(dir, 'files'), ...options }));
+    await use(new DockerEngine({ socketPath, filesDirectory: join(dir, 'files'), ...options }));
   } finally {
     server.closeAllConnections();
     await new Promise((resolve) => server.close(resolve));

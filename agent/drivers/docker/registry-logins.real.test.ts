@@ -18,7 +18,7 @@ import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { createScratch, processesNaming, type Scratch } from '#e2e/harness/scratch.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 
 const { username: user, password } = registryLogin;
 const image = 'team/app:1';
@@ -55,7 +55,7 @@ async function pull(registry: string, ofCluster: ClusterLogin = {}): Promise<str
     networkPrefix: 28,
     filesDirectory: config,
   };
-  const engine = createDockerEngine({ ...options, socketPath: handle.agentSocketPath, configDirectory: config });
+  const engine = new DockerEngine({ ...options, socketPath: handle.agentSocketPath, configDirectory: config });
   return engine.images
     .ensure(`${registry}/${image}`, new AbortController().signal, () => Promise.resolve(ofCluster))
     .then(

@@ -14,7 +14,7 @@ import { capabilitiesOf, containerOptionsOf, resolveRun } from '#model/apps/run.
 import type { PhotonError } from '#model/core/errors.ts';
 import type { Run } from '#model/core/generated.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 
 const labels = { cluster: 'fields', node: 'node-1', service: 'web', instance: 'web-0', revision: 'r1' };
 let handle: DockerEngineHandle;
@@ -36,7 +36,7 @@ after(async () => {
 /** A new agent's view of the engine. */
 function engineOf(): ContainerEngine {
   const network = { appAddr: '127.0.0.1', networkPool: '10.223.0.0/16', networkPrefix: 28 };
-  return createDockerEngine({ ...network, socketPath: handle.agentSocketPath, clusterId: 'fields', nodeId: 'node-1', filesDirectory });
+  return new DockerEngine({ ...network, socketPath: handle.agentSocketPath, clusterId: 'fields', nodeId: 'node-1', filesDirectory });
 }
 
 /** Creates a container that runs a shell script. */

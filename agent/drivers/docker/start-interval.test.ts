@@ -9,7 +9,7 @@ import { unitSpec } from '#agent/testing/unit-spec.ts';
 import type { ContainerCreateOptions } from 'dockerode';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { forgetApiVersion } from './client.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 
 test('containers get a start interval from engines that have it', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-interval-'));
@@ -43,7 +43,7 @@ test('containers get a start interval from engines that have it', async () => {
         networkPrefix: 28,
         filesDirectory: '/nowhere',
       };
-      const engine = createDockerEngine({ socketPath, ...options });
+      const engine = new DockerEngine({ socketPath, ...options });
       await engine.create({ ...spec, check });
       await engine.create(spec);
     }

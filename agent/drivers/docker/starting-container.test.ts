@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 
 const labels = { cluster: 'c', node: 'n', service: 'web', instance: 'web-0', revision: 'r' };
 
@@ -49,12 +49,12 @@ test('a container that is starting does not delay the list of containers, and a 
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
   try {
     const options = { clusterId: 'c', nodeId: 'n', appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
-    const engine = createDockerEngine({ socketPath, filesDirectory: join(dir, 'files'), ...options });
+    const engine = new DockerEngine({ socketPath, filesDirectory: join(dir, 'files'), ...options });
     const id = await engine.create(unitSpec({ labels }));
     const start = engine.start(id);
     await begun.promise;
     assert.deepEqual(await engine.list(), [{ id, labels, state: 'created' }]);
-    const next = createDockerEngine({ socketPath, filesDirectory: join(dir, 'files'), ...options });
+    const next = new DockerEngine({ socketPath, filesDirectory: join(dir, 'files'), ...options });
     timeouts = 1;
     assert.deepEqual(await next.list(), [{ id, labels, state: 'created' }]);
     await assert.rejects(next.start(id), /its last start may hang/);

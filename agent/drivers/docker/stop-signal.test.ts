@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 
 test("a container stops with its service's signal, and without one with that of its image", async () => {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-signal-'));
@@ -25,7 +25,7 @@ test("a container stops with its service's signal, and without one with that of 
   await new Promise<void>((resolve) => server.listen(socketPath, resolve));
   try {
     const network = { appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
-    const engine = createDockerEngine({ socketPath, clusterId: 'c', nodeId: 'n', filesDirectory: join(dir, 'files'), ...network });
+    const engine = new DockerEngine({ socketPath, clusterId: 'c', nodeId: 'n', filesDirectory: join(dir, 'files'), ...network });
     await engine.stop('postgres', undefined, 5);
     await engine.stop('postgres', 'SIGTERM', 5);
     await engine.stop('postgres', 'SIGQUIT', 5);

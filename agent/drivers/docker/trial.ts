@@ -116,14 +116,8 @@ class NetworkTrial {
     // Its labels make the agent look at the networks now.
     const server = await this.#create(image, ofApp, [appScript]);
     // So does its removal, which therefore follows that of the networks if the engine allows that.
-    this.#removals.push(
-      ...[ofApp, ofCaller].map(
-        ({ name }) =>
-          () =>
-            this.#networks.remove(name),
-      ),
-      () => server.stop(),
-    );
+    for (const { name } of [ofApp, ofCaller]) this.#removals.push(() => this.#networks.remove(name));
+    this.#removals.push(() => server.stop());
     await this.#awaitRules([ofApp, ofCaller]);
     await server.start();
     const host = (await server.inspect()).NetworkSettings.Networks[ofApp.name]?.IPAddress ?? '';

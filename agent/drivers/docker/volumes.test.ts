@@ -8,7 +8,7 @@ import type Docker from 'dockerode';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { volumeLabelsOf } from './container-spec.ts';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
-import { createDockerEngine } from './engine.ts';
+import { DockerEngine } from './engine.ts';
 import { DockerVolumes } from './volumes.ts';
 
 const name = volumeAt('shop_db', '/data');
@@ -72,6 +72,6 @@ test('the deletion of a volume may take longer than other changes', async (t) =>
     rmSync(directory, { recursive: true });
   });
   const network = { appAddr: '127.0.0.1', networkPool: '10.1.0.0/16', networkPrefix: 28 };
-  const engine = createDockerEngine({ socketPath, timeoutMs, clusterId: 'demo', nodeId: 'a', filesDirectory: directory, ...network });
+  const engine = new DockerEngine({ socketPath, timeoutMs, clusterId: 'demo', nodeId: 'a', filesDirectory: directory, ...network });
   assert.equal(await engine.volumes.remove(name), true);
 });

@@ -9,7 +9,7 @@ import { ExistingUnits } from './existing-units.ts';
 import { usageOfProcesses } from './usage.ts';
 
 /** Opens the driver. If `process.enabled` is false it has no engine; its processes may still run then, and users can inspect them. */
-export function openProcessDriver({ clock, config, files, starter }: Omit<DriverContext, 'log' | 'logFiles'>): Driver {
+export function openProcessDriver({ clock, config, files, starter }: Omit<DriverContext, 'log'>): Driver {
   const ids = { clusterId: config.cluster.cluster_id, nodeId: config.node.node_id };
   const options = { ...ids, dataDir: config.data_dir, starter, files, ceiling: config.policy.host_access };
   const existing = new ExistingUnits({ ...options, clock });

@@ -11,6 +11,7 @@ import { isInTransit, type OrderTools } from '#agent/volumes/orders/handler.ts';
 import { checkMounted } from '#agent/grants/host-paths.ts';
 import type { DirectorySizes } from './directory-sizes.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
+import { unlessMissing } from '#platform/system/files.ts';
 
 export interface NodeVolumesOptions {
   clock: Clock;
@@ -61,10 +62,8 @@ export class NodeVolumes implements Part {
     // The mark of a missing copy holds too, until a person deletes it.
     const missing = marked.filter((name) => !present.some((one) => one.name === name)).map((name) => ({ name, isOwn: true }));
     const found: EngineVolume[] = [...present, ...missing].slice(0, mostVolumes);
-    const known = await sizes.read(
-      found.flatMap(({ path }) => path ?? []),
-      patienceMs,
-    );
+    const paths = found.flatMap(({ path }) => path ?? []);
+    const known = await sizes.read(paths, patienceMs);
     return found.map(({ isOwn, name, path = '', pool }) => {
       const { atMs, bytes } = known.get(path) ?? { atMs: 0, bytes: undefined };
       const size = bytes !== undefined && { size_bytes: bytes, measured_at: timestamp(clock.now() + atMs - clock.monotonic()) };
@@ -97,11 +96,7 @@ export class NodeVolumes implements Part {
 
 async function checkGone(path: string): Promise<void> {
   await checkMounted({ field: 'volumes', path });
-  if (
-    await lstat(path).then(
-      () => true,
-      ({ code }: NodeJS.ErrnoException) => code !== 'ENOENT',
-    )
-  )
+  const mayExist = await unlessMissing(lstat(path), false).catch(() => true);
+  if (mayExist)
     throw new PhotonError('conflict', `PhotonCloud never deletes a directory of the machine: delete ${path} there, and repeat the command`);
 }

@@ -2,6 +2,7 @@
 // Guarantees: admits only senders in the subnet of the local network. Reading takes at most a tenth of the agent's time.
 import type { RemoteInfo } from 'node:dgram';
 import { isInSubnet } from '#plan/ingress/node/lan.ts';
+import { processorMs } from '#platform/time/clock.ts';
 
 /** In ms. */
 interface Times {
@@ -10,13 +11,7 @@ interface Times {
   used(): number;
 }
 
-const ownTimes: Times = {
-  monotonic: () => performance.now(),
-  used: () => {
-    const { system, user } = process.threadCpuUsage();
-    return (system + user) / 1000;
-  },
-};
+const ownTimes: Times = { monotonic: () => performance.now(), used: processorMs };
 
 const [timeShare, burstMs] = [0.1, 300];
 /** Of Ethernet. A larger packet may have only one record (RFC 6762, section 17). */

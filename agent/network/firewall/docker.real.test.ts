@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { createDockerEngine } from '#agent/drivers/docker/engine.ts';
+import { DockerEngine } from '#agent/drivers/docker/engine.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import { type PrivateDocker, startPrivateDocker } from '#e2e/harness/dockerd.ts';
@@ -82,7 +82,7 @@ test('a restart of dockerd changes nothing', async () => {
 test('a container with IPv6 listens there and on ::1, and the network does not reach it', async () => {
   const owner = { clusterId: 'test', nodeId: 'node-1' };
   const pool = { appAddr: '127.0.0.1', networkPool: '10.212.0.0/16', networkPrefix: 28 };
-  const agent = createDockerEngine({ ...owner, ...pool, filesDirectory: scratch.dir, socketPath: engine.agentSocketPath });
+  const agent = new DockerEngine({ ...owner, ...pool, filesDirectory: scratch.dir, socketPath: engine.agentSocketPath });
   const first = await agent.networks.ensure('six');
   const network = (await agent.networks.ensure('six', true)) ?? assert.fail('it has a network');
   assert.deepEqual(await agent.networks.ensure('six', true), network);

@@ -294,12 +294,31 @@ const servedBy = ({ service, config_digest, instances, fingerprint_sha256, trust
   problems: problems.map((problem) => text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem)))),
 });
 
+const checkedRefusal = ({ service, peer, reason, count }: Refusal): Refusal => ({
+  service: text(service),
+  ...(peer !== undefined && { peer: text(peer) }),
+  reason: text(reason),
+  count: number(count),
+});
+
+const checkedCall = ({ source, target, last_seen, denied }: CallView): CallView => ({
+  source: text(source),
+  target: text(target),
+  last_seen: number(last_seen),
+  ...(denied === true && { denied }),
+});
+
 /** Creates a client of a sidecar's admin API, over its Unix socket. */
 export function createSidecarAdmin(socketPath: string): SidecarAdmin {
   const countsOf = async (service: string, instance: string): Promise<Record<string, unknown>> => {
     const query = new URLSearchParams({ service, instance });
     return ((await ask(socketPath, 'GET', `/connections?${query.toString()}`).catch(() => undefined)) ?? {}) as Record<string, unknown>;
   };
+  /** Returns the checked rows of an answer; undefined if there is none, or `check` throws. */
+  const listOf = <T, R>(method: 'GET' | 'POST', path: string, check: (row: T) => R): Promise<R[] | undefined> =>
+    ask(socketPath, method, path)
+      .then((rows) => (rows as T[]).map(check))
+      .catch(() => undefined);
   return {
     async inboundConnections(service, instanceId) {
       const { accepting, inbound } = await countsOf(service, instanceId);
@@ -307,40 +326,9 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
       return accepting === true ? Math.max(1, inbound) : inbound;
     },
     countedCalls: async (service, instanceId) => parseCallCount(await countsOf(service, instanceId)),
-    async services() {
-      try {
-        const answer = (await ask(socketPath, 'GET', '/services')) as AdminService[];
-        return answer.map(servedBy);
-      } catch {
-        return undefined;
-      }
-    },
-    async takeRefusals() {
-      try {
-        const answer = (await ask(socketPath, 'POST', '/refusals')) as Refusal[];
-        return answer.map(({ service, peer, reason, count }) => ({
-          service: text(service),
-          ...(peer !== undefined && { peer: text(peer) }),
-          reason: text(reason),
-          count: number(count),
-        }));
-      } catch {
-        return [];
-      }
-    },
-    async seenCalls() {
-      try {
-        const answer = (await ask(socketPath, 'GET', '/calls')) as CallView[];
-        return answer.map((one) => ({
-          source: text(one.source),
-          target: text(one.target),
-          last_seen: number(one.last_seen),
-          ...(one.denied === true && { denied: true }),
-        }));
-      } catch {
-        return undefined;
-      }
-    },
+    services: () => listOf('GET', '/services', servedBy),
+    takeRefusals: async () => (await listOf('POST', '/refusals', checkedRefusal)) ?? [],
+    seenCalls: () => listOf('GET', '/calls', checkedCall),
     async handOver(launch) {
       try {
         await ask(socketPath, 'POST', '/successor', handOverTimeoutMs, JSON.stringify(launch));

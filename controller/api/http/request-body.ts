@@ -39,6 +39,7 @@ const text =
   (value) =>
     typeof value === 'string' && value.length <= maxLength && pattern.test(value);
 const pem: Check = (value) => typeof value === 'string' && value.length <= 2 * maxCsrBytes;
+const isBoolean: Check = (value) => typeof value === 'boolean';
 const name = text(63, /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/);
 const amount =
   (max: number): Check =>
@@ -59,55 +60,53 @@ const joinFields: Record<keyof JoinRequest, Check> = {
 const capacityFields = new Set(['cpu_millicores', 'memory_bytes']);
 
 export function readJoinRequest(body: unknown): JoinRequest {
-  return check(body, joinFields, ['machine_id', 'hostname', 'csr_pem']) as unknown as JoinRequest;
+  return check(body, joinFields, ['machine_id', 'hostname', 'csr_pem']);
 }
 
 export function readCertificateRequest(body: unknown): CertificateRequest {
-  return check(body, { service: name, csr_pem: pem, in_use_sha256: text(64, /^[0-9a-f]{64}$/) }, [
-    'csr_pem',
-  ]) as unknown as CertificateRequest;
+  return check(body, { service: name, csr_pem: pem, in_use_sha256: text(64, /^[0-9a-f]{64}$/) }, ['csr_pem']);
 }
 
 const debugFields: Record<keyof DebugReport, Check> = { user: text(256), service: name, instance_id: name, command: text(512) };
 
 export function readDebugReport(body: unknown): DebugReport {
-  return check(body, debugFields, Object.keys(debugFields)) as unknown as DebugReport;
+  return check(body, debugFields);
 }
 
 export function readImages(body: unknown): string[] {
   const isImage = text(longestImage);
   const isGood: Check = (value) => Array.isArray(value) && value.length <= mostImages && value.every(isImage);
-  return check(body, { images: isGood }, ['images'])['images'] as string[];
+  return check(body, { images: isGood })['images'] as string[];
 }
 
 const volumeFields: Record<keyof VolumeReport, Check> = { user: text(256), volume: text(255, /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/) };
 
 export function readVolumeReport(body: unknown): VolumeReport {
-  return check(body, volumeFields, Object.keys(volumeFields)) as unknown as VolumeReport;
+  return check(body, volumeFields);
 }
 
 const pushFields: Record<keyof PushReport, Check> = { user: text(256), image: text(71, /^sha256:[0-9a-f]{64}$/), name: text(256) };
 
 export function readPushReport(body: unknown): PushReport {
-  return check(body, pushFields, Object.keys(pushFields)) as unknown as PushReport;
+  return check(body, pushFields);
 }
 
 export function readAddressesRequest(body: unknown): AddressesRequest {
-  return check(body, { peers: arePeers }, ['peers']) as unknown as AddressesRequest;
+  return check(body, { peers: arePeers });
 }
 
 export function readInstanceSecretsRequest(body: unknown): InstanceSecretsRequest {
-  return check(body, { service: name, instance_id: name }, ['service', 'instance_id']) as unknown as InstanceSecretsRequest;
+  return check(body, { service: name, instance_id: name });
 }
 
 export function readLoginRequest(body: unknown): LoginRequest {
   const user = Object.hasOwn(Object(body), 'order_id') ? 'order_id' : 'instance_id';
   const fields = { service: name, [user]: name, registry: text(longestImage) };
-  return check(body, fields, Object.keys(fields)) as unknown as LoginRequest;
+  return check(body, fields);
 }
 
 export function readBackupKeysRequest(body: unknown): BackupKeysRequest {
-  return check(body, { order_id: name }, ['order_id']) as unknown as BackupKeysRequest;
+  return check(body, { order_id: name });
 }
 
 const secretFields: Record<keyof SecretsRequest, Check> = {
@@ -115,7 +114,7 @@ const secretFields: Record<keyof SecretsRequest, Check> = {
   scope: text(63, /^(_|_cluster|[a-z0-9]([a-z0-9-]*[a-z0-9])?)$/),
   name: text(300, /^\w[\w.:-]*$/),
   value: text(4 * Math.ceil(largestSecretBytes / 3), /^[A-Za-z0-9+/]*={0,2}$/),
-  is_encrypted: (value) => typeof value === 'boolean',
+  is_encrypted: isBoolean,
   version: text(16, /^[0-9a-f]{16}$/),
 };
 
@@ -130,19 +129,18 @@ const digestsFields: Record<keyof DigestsRequest, Check> = {
 export function readSecretsRequest(body: unknown): SecretsRequest | PublicKeyRequest | DigestsRequest {
   const fields = isObject(body) ? body : {};
   if (fields['action'] === 'public-key') return { action: 'public-key' };
-  if (fields['action'] === 'digests') return check(body, digestsFields, Object.keys(digestsFields)) as unknown as DigestsRequest;
+  if (fields['action'] === 'digests') return check<DigestsRequest>(body, digestsFields);
   const needsValue = !['read', 'delete', 'root'].includes(String(fields['action']));
-  return check(body, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]) as unknown as SecretsRequest;
+  return check(body, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]);
 }
 
 export function readRouteSecretRequest(body: unknown): RouteSecretRequest {
   const fields = isObject(body) ? body : {};
   const { name: secret, scope, version } = secretFields;
   const checks = 'host' in fields ? { host: text(253), csr_pem: pem } : { scope, name: secret, version };
-  return check(body, checks, Object.keys(checks)) as RouteSecretRequest;
+  return check(body, checks);
 }
 
-const isBoolean: Check = (value) => typeof value === 'boolean';
 const keyFields: Record<keyof KeyRequest, Check> = {
   action: text(16, /^(split|rotate|replace-own|unseal)$/),
   shares: (value) => Array.isArray(value) && value.length <= 16 && value.every(text(128)),
@@ -151,20 +149,20 @@ const keyFields: Record<keyof KeyRequest, Check> = {
 };
 
 export function readKeyRequest(body: unknown): KeyRequest {
-  return check(body, keyFields, ['action']) as unknown as KeyRequest;
+  return check(body, keyFields, ['action']);
 }
 
 export function readKeyId(body: unknown): string {
-  return check(body, { id: text(16, /^[0-9a-f]{16}$/) }, ['id'])['id'] as string;
+  return check(body, { id: text(16, /^[0-9a-f]{16}$/) })['id'] as string;
 }
 
 const refusalFields = { service: name, peer: text(300), reason: text(64, /^[A-Za-z0-9_]+$/), count: amount(1e12) };
 
 export function readRefusals(body: unknown): RefusalsReport['refusals'] {
-  const { refusals } = check(body, { refusals: (value) => Array.isArray(value) && value.length <= 200 }, ['refusals']);
+  const { refusals } = check(body, { refusals: (value) => Array.isArray(value) && value.length <= 200 });
   return (refusals as unknown[]).map((one) => {
     if (!isObject(one)) throw new PhotonError('invalid_argument', 'every entry of refusals must be an object');
-    return check(one, refusalFields, ['service', 'reason', 'count']) as unknown as RefusalsReport['refusals'][number];
+    return check(one, refusalFields, ['service', 'reason', 'count']);
   });
 }
 
@@ -176,7 +174,8 @@ export function parseBody(body: Buffer): unknown {
   }
 }
 
-function check(fields: unknown, checks: Readonly<Record<string, Check>>, required: readonly string[]): Fields {
+/** Returns the body as the type that `checks` describe. By default all fields are required. Throws `invalid_argument`. */
+function check<T = Fields>(fields: unknown, checks: Readonly<Record<string, Check>>, required = Object.keys(checks)): T {
   if (!isObject(fields)) throw new PhotonError('invalid_argument', 'the body is not a JSON object');
   const known = Object.keys(checks);
   if (!Object.keys(fields).every((field) => known.includes(field)))
@@ -188,5 +187,5 @@ function check(fields: unknown, checks: Readonly<Record<string, Check>>, require
       });
     }
   }
-  return fields;
+  return fields as T;
 }

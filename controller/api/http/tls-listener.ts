@@ -33,10 +33,7 @@ export interface ListenerOptions extends BasePorts {
   onDropped: (remote: string, reason: string) => void;
 }
 
-export interface Listener {
-  /** The actual address: for port 0 the kernel chose the port. */
-  address: { host: string; port: number };
-  know: HttpsListener['know'];
+export interface Listener extends Pick<HttpsListener, 'address' | 'know'> {
   /** Stops accepting, closes idle connections, and the rest after 5 s. */
   close(): Promise<void>;
 }

@@ -5,7 +5,8 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock } from '#platform/ports.ts';
 import { ParserWorker } from './parser/worker.ts';
-import { processorMs, runWithin } from '#controller/api/people/parser/time-limit.ts';
+import { runWithin } from '#controller/api/people/parser/time-limit.ts';
+import { processorMs } from '#platform/time/clock.ts';
 
 /** A fifth of the leader's lease. */
 const longestMs = 3000;

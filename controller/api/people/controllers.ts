@@ -1,9 +1,8 @@
 // Lists the controllers at which a client can continue, and their CAs.
 import type { FastifyInstance } from 'fastify';
 import { type ClusterAccess, controllersPath } from '#api/people-protocol.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
-import { prefixOf } from '#model/core/keys.ts';
 import type { ClusterStore } from '#platform/ports.ts';
+import { controllerApis } from '#api/person.ts';
 import type { Callers } from './callers.ts';
 
 export interface ControllersOptions extends ClusterStore {
@@ -15,8 +14,7 @@ export function addControllersRoute(
   { authorities, callers, clusterId, store }: ControllersOptions & { callers: Callers },
 ): void {
   app.get(controllersPath, { onRequest: callers.admit }, async (): Promise<ClusterAccess> => {
-    const found = (await store.list(prefixOf(clusterId, 'controller'))).kvs.map((kv) => parseEntry(clusterId, kv));
-    const controllers = found.flatMap((one) => (one?.ok && one.kind === 'controller' ? one.entry.record.api : []));
+    const controllers = await controllerApis({ clusterId, store });
     return { cluster_id: clusterId, controllers: [...new Set(controllers)].sort(), roots_pem: authorities.bundlePem() };
   });
 }

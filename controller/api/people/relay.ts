@@ -43,13 +43,12 @@ export class AgentRelay {
     response: ServerResponse,
     identityFor: (path: string) => Promise<ClientIdentity>,
   ): Promise<void> {
-    const { clock, clusterId, store } = this.#options;
     const asked = method === 'GET' || method === 'DELETE' ? parseRelayPath(url) : undefined;
     if (!asked) throw new PhotonError('not_found', 'known: GET and DELETE /v1/nodes/ID/… with a request that agents answer');
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     const own = await identityFor(asked.path);
-    const server = await findAgent(store, clusterId, asked.nodeId, clock.now());
+    const server = await findAgent(this.#options, asked.nodeId, this.#options.clock.now());
     const { response: answer, socket } = await requestUpgrade(
       { server, own, path: asked.path, signal: gone.signal, ...(method === 'DELETE' && { method, answerMs: deletionMs }) },
       upgradeOf(headers),

@@ -78,11 +78,11 @@ export interface ErrorFacts {
 export interface ErrorDetails {
   facts?: ErrorFacts;
   /** The place of the fault: a file, key, address or JSON path. */
-  where?: string;
+  where?: string | undefined;
   /** The value or state that was expected. */
-  expected?: string;
+  expected?: string | undefined;
   /** What the operator can do about it. */
-  next?: string;
+  next?: string | undefined;
   cause?: unknown;
 }
 

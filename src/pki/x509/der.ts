@@ -40,7 +40,8 @@ function primitive(type: number, value: string): Asn1 {
 
 /** Leaves out undefined elements, as for OPTIONAL fields. */
 export function sequence(...elements: (Asn1 | undefined)[]): Asn1 {
-  return asn1.create(universal, tags.sequence, true, present(elements));
+  const present = elements.filter((element) => element !== undefined);
+  return asn1.create(universal, tags.sequence, true, present);
 }
 
 /** Keeps the order. DER requires that the caller sorts several elements by their encoding. */
@@ -217,8 +218,4 @@ export function timeOf(node: Asn1 | undefined, what: string): number {
   // Date.parse turns 31 February into March: a changed date was invalid.
   if (Number.isNaN(ms) || new Date(ms).toISOString() !== iso) throw malformed(`${what} is not a valid time`);
   return ms;
-}
-
-function present(elements: (Asn1 | undefined)[]): Asn1[] {
-  return elements.filter((e) => e !== undefined);
 }

@@ -4,7 +4,6 @@ declare module 'node-forge/lib/asn1.js' {
     tagClass: number;
     type: number;
     constructed: boolean;
-    composed: boolean;
     /** Bytes as a binary string, or the elements of a constructed value. */
     value: string | Asn1[];
   }

@@ -115,12 +115,13 @@ export async function serveHealth(options: ServeOptions): Promise<HealthServer> 
   const close = async (): Promise<void> => {
     await latest;
     retry?.cancel();
-    await closed(server);
+    await closeServer(server);
   };
   return { port: await latest, close };
 }
 
-function closed(server: Server): Promise<void> {
+/** Closes a server with all its connections. */
+export function closeServer(server: Server): Promise<void> {
   return new Promise((resolve) => {
     server.close(() => resolve());
     server.closeAllConnections();

@@ -49,3 +49,9 @@ export const systemClock: Clock = {
   deadline: systemDeadline,
   sleep: (delayMs, signal) => sleepOn(systemClock, delayMs, signal),
 };
+
+/** Returns the processor time that this thread has used. */
+export function processorMs(): number {
+  const { system, user } = process.threadCpuUsage();
+  return (system + user) / 1000;
+}

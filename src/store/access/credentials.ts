@@ -29,6 +29,7 @@ import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { Write } from '#store/commit.ts';
+import { getRecord } from '#store/read.ts';
 
 export interface CredentialsOptions extends Omit<ClusterPorts, 'log'> {
   audit: AuditChain;
@@ -144,9 +145,8 @@ export class Credentials {
   }
 
   /** Returns the cluster's provider; undefined if it has no valid record. */
-  async oidc(): Promise<RecordByKind['oidc'] | undefined> {
-    const found = await this.#read('oidc');
-    return found === 'invalid' ? undefined : found?.record;
+  oidc(): Promise<RecordByKind['oidc'] | undefined> {
+    return getRecord(this.#options, 'oidc');
   }
 
   async #room(record: Credential): Promise<Write[]> {

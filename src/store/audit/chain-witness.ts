@@ -2,11 +2,10 @@
 // Guarantees: copies a chain at most once an hour, and only after new records other than such copies.
 // Callers must: call `close` before they close the chain.
 import type { Timer } from '#platform/ports.ts';
-import { parseEntry, parseRecords } from '#model/validation/parse-entry.ts';
 import type { AuditHead } from '#model/core/generated.ts';
-import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { publicKeyInfo } from '#pki/x509/keys.ts';
 import { chainWitnessedAct, isSigned, isWitnessRecord, formatSeq, writerIdOf } from '#plan/access/audit/chain.ts';
+import { getRecord, getRecords } from '#store/read.ts';
 import type { AuditChain, AuditChainOptions } from './chain.ts';
 
 /** A program in a restart loop must not write at each start. */
@@ -16,7 +15,7 @@ const batchSize = 100;
 
 /** Starts copying into `chain`, with the `options` of that chain. */
 export function startChainWitness(chain: AuditChain, options: AuditChainOptions): { close(): void } {
-  const { store, clusterId, clock, name, key } = options;
+  const { clusterId, clock, name, key } = options;
   const own = writerIdOf(publicKeyInfo(key));
   /** By chain: number of the last record that was copied. */
   const copied = new Map<string, number>();
@@ -25,24 +24,21 @@ export function startChainWitness(chain: AuditChain, options: AuditChainOptions)
     const known = copied.get(writer);
     if (known === undefined) return true;
     for (let at = Number(seq); at > known; at--) {
-      const { kv } = await store.get(keyOf(clusterId, 'audit-record', writer, formatSeq(at)));
-      const parsed = kv && parseEntry(clusterId, kv);
-      if (parsed?.ok && parsed.kind === 'audit-record' && !isWitnessRecord(parsed.entry.record)) return true;
+      const record = await getRecord(options, 'audit-record', writer, formatSeq(at));
+      if (record && !isWitnessRecord(record)) return true;
     }
     return false;
   }
 
   async function copyEnds(): Promise<void> {
     const heads: AuditHead[] = [];
-    for (const head of parseRecords(clusterId, 'audit-head', (await store.list(prefixOf(clusterId, 'audit-head'))).kvs)) {
+    for (const head of await getRecords(options, 'audit-head')) {
       if (head.writer !== own && isSigned(clusterId, head) && (await hasNewRecords(head))) heads.push(head);
     }
     while (heads.length > 0) {
       const some = heads.splice(0, batchSize);
-      const { status } = await chain.commit(
-        { writes: [] },
-        some.map((head) => chainWitnessedAct(name, head)),
-      );
+      const acts = some.map((head) => chainWitnessedAct(name, head));
+      const { status } = await chain.commit({ writes: [] }, acts);
       if (status === 'done') for (const { writer, seq } of some) copied.set(writer, Number(seq));
     }
   }

@@ -8,9 +8,9 @@ import { existsSync } from 'node:fs';
 import { link, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { StateFiles } from '#platform/system/state-files.ts';
-import type { Clock, ClusterStore, Guard, KeyValue } from '#platform/ports.ts';
+import type { Clock, ClusterStore, KeyValue } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import { makeDirectory } from '#platform/system/files.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { AuditHead } from '#model/core/generated.ts';
@@ -21,8 +21,20 @@ import { readSecretFile, writeNew } from '#pki/ca/authority.ts';
 import { generateKey, publicKeyInfo, readPrivateKey } from '#pki/x509/keys.ts';
 import { appendActs, formatSeq, isSigned, noRecord, signedText, writerIdOf } from '#plan/access/audit/chain.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
-import { commit, guardOf, holds, operationOf, refuse, type Outcome, type Write, type WriteGroup } from '#store/commit.ts';
-import { guardBytes, limits, operationBytes } from '#store/limits.ts';
+import {
+  bytesOf,
+  commitOne,
+  conflictOf,
+  guardOf,
+  guardsOf,
+  holds,
+  mergeGroups,
+  type Outcome,
+  refuse,
+  type Write,
+  type WriteGroup,
+} from '#store/commit.ts';
+import { limits } from '#store/limits.ts';
 
 /** Writes audited changes for one writer. */
 export interface AuditChain {
@@ -97,10 +109,7 @@ class Chain implements AuditChain {
   async commit(group: WriteGroup, acts: readonly Act[]): Promise<Outcome> {
     const error = refuse(group, []);
     if (error) return { status: 'failed', error };
-    if (acts.length === 0) {
-      const [outcome] = await commit(this.#options.store, [group]);
-      return outcome ?? { status: 'failed', error: new PhotonError('internal', 'no outcome') };
-    }
+    if (acts.length === 0) return commitOne(this.#options.store, group);
     const { promise, resolve: settle } = Promise.withResolvers<Outcome>();
     this.#waiting.push({ group, acts, settle });
     this.#running ??= this.#run();
@@ -143,14 +152,15 @@ class Chain implements AuditChain {
         sha256: sha256Hex(records.at(-1)?.value ?? ''),
       };
       const head = this.#headOf(end, tip.expect);
-      const [outcome] = await commit(this.#options.store, [merge(left, [...records, head])]);
-      if (outcome?.status === 'done') {
+      const all = mergeGroups([...left.map(({ group }) => group), { writes: [...records, head] }]);
+      const outcome = await commitOne(this.#options.store, all);
+      if (outcome.status === 'done') {
         this.#tip = { ...end, expect: outcome.revision };
         this.#lastKnownSeq = end.seq;
         for (const { settle } of left) settle(outcome);
         return;
       }
-      if (outcome?.status !== 'conflict') throw outcome?.status === 'failed' ? outcome.error : new PhotonError('internal', 'no outcome');
+      if (outcome.status !== 'conflict') throw outcome.status === 'failed' ? outcome.error : new PhotonError('internal', 'no outcome');
       left = this.#settleConflict(left, tip, records, head, outcome.current);
     }
   }
@@ -180,10 +190,9 @@ class Chain implements AuditChain {
     // A record exists after the end that the head names: the head was rolled back.
     if (next && headUnchanged) this.#lastKnownSeq = tip.seq + 1;
     return batch.filter(({ group, settle }) => {
-      const guards = guardsOf(group);
-      if (guards.every((guard) => holds(guard, current.get(guard.key)))) return true;
-      settle({ status: 'conflict', current: new Map(guards.map(({ key }) => [key, current.get(key)])) });
-      return false;
+      const conflict = conflictOf(group, current);
+      if (conflict) settle(conflict);
+      return !conflict;
     });
   }
 
@@ -208,11 +217,9 @@ class Chain implements AuditChain {
     const { store, clusterId } = this.#options;
     const { kv } = await store.get(this.#headKey);
     const expect = kv?.modRevision ?? 0;
-    const parsed = kv && parseEntry(clusterId, kv);
-    if (parsed?.ok && parsed.kind === 'audit-head' && isSigned(clusterId, parsed.entry.record)) {
-      const { first_seq, seq, sha256 } = parsed.entry.record;
-      if (Number(seq) >= this.#lastKnownSeq) return { first: Number(first_seq ?? 1), seq: Number(seq), sha256, expect };
-    }
+    const head = parseRecord(clusterId, 'audit-head', kv);
+    if (head && isSigned(clusterId, head) && Number(head.seq) >= this.#lastKnownSeq)
+      return { first: Number(head.first_seq ?? 1), seq: Number(head.seq), sha256: head.sha256, expect };
     const { kvs } = await store.list(prefixOf(clusterId, 'audit-record', this.#writer), { keysOnly: true });
     const existing = kvs.map(({ key }) => Number(key.slice(-10)));
     const seq = Math.max(this.#lastKnownSeq, existing.at(-1) ?? 0);
@@ -229,18 +236,18 @@ class Chain implements AuditChain {
     for (let seq = tip.first; seq < Math.min(tip.seq, tip.first + pruneBatch); seq++) {
       const { kv } = await store.get(keyOf(clusterId, 'audit-record', this.#writer, formatSeq(seq)));
       if (kv) removed.push({ key: kv.key, expect: kv.modRevision });
-      const parsed = kv && parseEntry(clusterId, kv);
+      const record = parseRecord(clusterId, 'audit-record', kv);
       // An unreadable record counts as old as the next readable one.
-      if (!parsed?.ok || parsed.kind !== 'audit-record') continue;
-      const ageMs = clock.now() - (parseTimestamp(parsed.entry.record.at) ?? 0);
+      if (!record) continue;
+      const ageMs = clock.now() - (parseTimestamp(record.at) ?? 0);
       if (ageMs < maxAgeMs && tip.seq - seq < maxRecords) break;
       [first, gone] = [seq + 1, removed.length];
     }
     this.#pruneMs = first - tip.first < pruneBatch ? clock.monotonic() + pruneEveryMs : Number.NEGATIVE_INFINITY;
     if (first === tip.first) return;
     const head = this.#headOf({ ...tip, first }, tip.expect);
-    const [outcome] = await commit(store, [{ writes: [...removed.slice(0, gone), head] }]);
-    this.#tip = outcome?.status === 'done' ? { ...tip, first, expect: outcome.revision } : undefined;
+    const outcome = await commitOne(store, { writes: [...removed.slice(0, gone), head] });
+    this.#tip = outcome.status === 'done' ? { ...tip, first, expect: outcome.revision } : undefined;
   }
 }
 
@@ -265,30 +272,13 @@ function pack(waiting: readonly Pending[]): { batch: Pending[]; later: Pending[]
     for (const key of writes) written.add(key);
     for (const { key } of guards) touched.add(key);
     keys += guards.length + acts.length;
-    bytes += bytesOf(pending);
+    bytes += bytesOf(group);
+    for (const act of acts) bytes += recordBytes + Buffer.byteLength(JSON.stringify(act));
     // A group too large for any transaction is sent alone, and refused.
     if (batch.length > 0 && (shared || keys > batchLimits.keys || bytes > batchLimits.bytes)) later.push(pending);
     else batch.push(pending);
   }
   return { batch, later };
-}
-
-function bytesOf({ group, acts }: Pending): number {
-  let bytes = 0;
-  for (const guard of guardsOf(group)) bytes += guardBytes(guard);
-  for (const write of group.writes) bytes += operationBytes(operationOf(write));
-  for (const act of acts) bytes += recordBytes + Buffer.byteLength(JSON.stringify(act));
-  return bytes;
-}
-
-function guardsOf(group: WriteGroup): Guard[] {
-  return [...(group.guards ?? []), ...group.writes.map(guardOf)];
-}
-
-function merge(batch: readonly Pending[], own: readonly Write[]): WriteGroup {
-  const guards = new Map<string, Guard>();
-  for (const guard of batch.flatMap(({ group }) => group.guards ?? [])) guards.set(JSON.stringify(guard), guard);
-  return { writes: [...batch.flatMap(({ group }) => group.writes), ...own], guards: [...guards.values()] };
 }
 
 /**

@@ -8,6 +8,7 @@ import { compareLateRecords, isWrittenLast, kindOfKey, type LateRecord } from '#
 import { EtcdConnection } from './connection.ts';
 import { revisionNumber } from './convert.ts';
 import type { StoreOptions } from '#store/options.ts';
+import type { IRangeRequest, IRangeResponse } from 'etcd3';
 import { readPages } from './pages.ts';
 
 /** A key with its value, as bytes: a copy must not change invalid UTF-8. */
@@ -80,24 +81,22 @@ export class Transfer {
   }
 
   async revision(): Promise<number> {
-    const answer = await this.#connection.call({ what: 'read the revision', where: this.#where, ...readMs }, (client, limit) =>
-      client.kv.range({ key: zero, count_only: true }, limit),
-    );
+    const answer = await this.#range('read the revision', { key: zero, count_only: true });
     return revisionNumber(answer.header.revision);
   }
 
   async isEmpty(): Promise<boolean> {
-    const found = await this.#connection.call({ what: 'check for existing keys', where: this.#where, ...readMs }, (client, limit) =>
-      client.kv.range({ key: zero, range_end: zero, limit: 1, keys_only: true }, limit),
-    );
+    const found = await this.#range('check for existing keys', { key: zero, range_end: zero, limit: 1, keys_only: true });
     return found.kvs.length === 0;
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
-    const { kvs } = await this.#connection.call({ what: 'read a key', where: this.#where, ...readMs }, (client, limit) =>
-      client.kv.range({ key }, limit),
-    );
+    const { kvs } = await this.#range('read a key', { key });
     return kvs[0]?.value;
+  }
+
+  #range(what: string, request: IRangeRequest): Promise<IRangeResponse> {
+    return this.#connection.call({ what, where: this.#where, ...readMs }, (client, limit) => client.kv.range(request, limit));
   }
 
   /** Writes all items; returns their checksum and the revision after the last write. */

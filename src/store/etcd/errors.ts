@@ -144,8 +144,8 @@ export function storeError(thrown: unknown, what: string, where: string, endpoin
     return new PhotonError(rule.code, `${what}: ${rule.message} (${detail})`, {
       where: rule.kind === GRPCDeadlineExceededError ? (endpoint ?? where) : where,
       cause: thrown,
-      ...(rule.expected && { expected: rule.expected }),
-      ...(rule.next && { next: rule.next }),
+      expected: rule.expected,
+      next: rule.next,
     });
   }
   const next = connectionAdvice.find(([pattern]) => pattern.test(detail))?.[1];

@@ -12,7 +12,7 @@ import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/docker
 import { dockerCapabilities } from '#model/apps/run.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { debugContainerBody } from '#agent/drivers/docker/container-spec.ts';
-import { createDockerEngine } from '#agent/drivers/docker/engine.ts';
+import { DockerEngine } from '#agent/drivers/docker/engine.ts';
 
 const image = 'localhost/probes:1';
 const scratch = await createScratch('calls');
@@ -42,7 +42,7 @@ async function appOf(command: string[], sandbox: Partial<UnitSpec['sandbox']> = 
   const { labels } = unitSpec();
   const network = { appAddr: '127.0.0.1', networkPool: '10.223.0.0/16', networkPrefix: 28 };
   const place = { socketPath: handle.agentSocketPath, clusterId: labels.cluster, nodeId: labels.node, filesDirectory: scratch.dir };
-  const id = await createDockerEngine({ ...network, ...place }).create({
+  const id = await new DockerEngine({ ...network, ...place }).create({
     labels: { ...labels, instance: `web-${made++}` },
     image,
     command,

@@ -20,7 +20,7 @@ function sizeOf(value: unknown): number {
 
 function failedAnswer(thrown: unknown): ParseAnswer {
   const { cause, code, expected, facts, message, next, where } = asPhotonError(thrown);
-  return { error: { code, message, cause, facts, ...(where && { where }), ...(expected && { expected }), ...(next && { next }) } };
+  return { error: { code, message, cause, facts, where, expected, next } };
 }
 
 function answerOf(parse: () => unknown): ParseAnswer {

@@ -1,12 +1,7 @@
 // Ends a pure computation that takes too long.
 import { createContext, runInContext } from 'node:vm';
 import { PhotonError } from '#model/core/errors.ts';
-
-/** Returns the processor time that this thread has used. */
-export function processorMs(): number {
-  const { system, user } = process.threadCpuUsage();
-  return (system + user) / 1000;
-}
+import { processorMs } from '#platform/time/clock.ts';
 
 /** Returns the error for an input that exceeds a limit. */
 export function tooCostly(limit: 'in time' | 'within its limit of memory'): PhotonError {

@@ -1,8 +1,9 @@
 // The metrics of a controller.
-import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
+import { Gauge, type Registry } from 'prom-client';
 import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { metricsIn } from '#platform/metrics.ts';
 import type { Controller, ControllerObserver } from './controller.ts';
 
 export interface ControllerMetrics {
@@ -13,43 +14,29 @@ export interface ControllerMetrics {
 }
 
 export function createControllerMetrics(registry: Registry): ControllerMetrics {
-  const registers = [registry];
-  const passes = new Histogram({
-    name: 'photoncloud_controller_pass_seconds',
-    help: 'Seconds that the controller needs to plan and to write its decisions.',
-    buckets: [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
-    registers,
-  });
-  const plans = new Histogram({
-    name: 'photoncloud_controller_plan_seconds',
-    help: 'Seconds that the controller needs to plan, without writes.',
-    buckets: [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5],
-    registers,
-  });
-  const actions = new Counter({
-    name: 'photoncloud_controller_actions_total',
-    help: 'Number of decisions, by kind. `done`: written. `conflict`: a record had changed, and the controller decides again. `fenced`: the controller had lost the lead.',
-    labelNames: ['kind', 'outcome'],
-    registers,
-  });
-  const blocked = new Gauge({
-    name: 'photoncloud_controller_blocked',
-    help: 'Number of things that the controller cannot do now, by reason.',
-    labelNames: ['reason'],
-    registers,
-  });
-  const events = new Counter({
-    name: 'photoncloud_controller_events_total',
-    help: 'Number of events for `photoncloud-ctl events`. `dropped`: not written, because the store refused them or too many waited.',
-    labelNames: ['outcome'],
-    registers,
-  });
-  const certificates = new Counter({
-    name: 'photoncloud_controller_certificate_requests_total',
-    help: 'Number of requests for certificates, by outcome.',
-    labelNames: ['outcome'],
-    registers,
-  });
+  const { counter, gauge, histogram } = metricsIn(registry, 'photoncloud_controller_');
+  const passes = histogram(
+    'pass_seconds',
+    'Seconds that the controller needs to plan and to write its decisions.',
+    [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
+  );
+  const plans = histogram(
+    'plan_seconds',
+    'Seconds that the controller needs to plan, without writes.',
+    [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5],
+  );
+  const actions = counter(
+    'actions_total',
+    'Number of decisions, by kind. `done`: written. `conflict`: a record had changed, and the controller decides again. `fenced`: the controller had lost the lead.',
+    ['kind', 'outcome'],
+  );
+  const blocked = gauge('blocked', 'Number of things that the controller cannot do now, by reason.', ['reason']);
+  const events = counter(
+    'events_total',
+    'Number of events for `photoncloud-ctl events`. `dropped`: not written, because the store refused them or too many waited.',
+    ['outcome'],
+  );
+  const certificates = counter('certificate_requests_total', 'Number of requests for certificates, by outcome.', ['outcome']);
   return {
     observer: {
       onPass: ({ durationMs, planMs, blocked: waiting }) => {
@@ -72,40 +59,28 @@ function watch(registry: Registry, controller: Controller): void {
       metric.reset();
       read(metric);
     };
-    const metric: Gauge<L> = new Gauge({ name, help, labelNames, registers: [registry], collect });
+    const metric: Gauge<L> = new Gauge({ name: `photoncloud_controller_${name}`, help, labelNames, registers: [registry], collect });
   };
-  gauge('photoncloud_controller_leader', '1 if this controller leads, else 0.', [], (metric) => metric.set(controller.leads() ? 1 : 0));
-  gauge('photoncloud_controller_store_revision', 'The newest revision of the store that the controller has read.', [], (metric) =>
+  gauge('leader', '1 if this controller leads, else 0.', [], (metric) => metric.set(controller.leads() ? 1 : 0));
+  gauge('store_revision', 'The newest revision of the store that the controller has read.', [], (metric) =>
     metric.set(controller.revision),
   );
-  gauge('photoncloud_controller_invalid_records', 'Number of invalid records in the store.', [], (metric) =>
-    metric.set(controller.invalidCount),
-  );
+  gauge('invalid_records', 'Number of invalid records in the store.', [], (metric) => metric.set(controller.invalidCount));
   // Only from the leader, so that each node and service has one value in a cluster.
   const leading = (): ClusterTables | undefined => (controller.leads() ? controller.tables : undefined);
-  gauge('photoncloud_controller_node_lost', '1 if a node is lost, else 0. Only the leader has it.', ['node'], (metric) => {
+  gauge('node_lost', '1 if a node is lost, else 0. Only the leader has it.', ['node'], (metric) => {
     const tables = leading();
     for (const [node, { record }] of tables?.nodes ?? []) {
       const isInService = !['pending', 'provisioning'].includes(nodeStateOf(record));
       if (tables && isInService) metric.set({ node }, hasLiveness(tables, node) ? 0 : 1);
     }
   });
-  gauge(
-    'photoncloud_controller_desired_instances',
-    'Number of instances that a service should have. Only the leader has it.',
-    ['service'],
-    (metric) => {
-      for (const [service, { record }] of leading()?.statuses ?? []) metric.set({ service }, record.desired);
-    },
-  );
-  gauge(
-    'photoncloud_controller_ready_instances',
-    'Number of instances of a service that are ready. Only the leader has it.',
-    ['service'],
-    (metric) => {
-      for (const [service, { record }] of leading()?.statuses ?? []) metric.set({ service }, record.ready);
-    },
-  );
+  gauge('desired_instances', 'Number of instances that a service should have. Only the leader has it.', ['service'], (metric) => {
+    for (const [service, { record }] of leading()?.statuses ?? []) metric.set({ service }, record.desired);
+  });
+  gauge('ready_instances', 'Number of instances of a service that are ready. Only the leader has it.', ['service'], (metric) => {
+    for (const [service, { record }] of leading()?.statuses ?? []) metric.set({ service }, record.ready);
+  });
 }
 
 /** Checks whether a node has a liveness record. An invalid one still shows that the agent holds its lease. */

@@ -1,18 +1,15 @@
 // The metrics of the mesh agent.
-import { Counter, Gauge, type Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
+import { metricsIn } from '#platform/metrics.ts';
 import { CallTally } from './call-counters.ts';
 
 export type MeshMetrics = ReturnType<typeof createMeshMetrics>;
 
 export function createMeshMetrics(registry: Registry) {
-  const name = (suffix: string): string => `photoncloud_mesh_${suffix}`;
-  const counter = <L extends string>(suffix: string, help: string, labelNames: L[]): Counter<L> =>
-    new Counter({ name: name(suffix), help, labelNames, registers: [registry] });
-  /** Creates a gauge. `aggregator`: how the values of several worker processes become one. */
-  const gauge = <L extends string>(suffix: string, help: string, labelNames: L[], aggregator: 'sum' | 'min' | 'max' = 'sum'): Gauge<L> =>
-    new Gauge({ name: name(suffix), help, labelNames, aggregator, registers: [registry] });
+  const prefix = 'photoncloud_mesh_';
+  const { counter, gauge } = metricsIn(registry, prefix);
   const calls = new CallTally();
-  calls.register(registry, name('requests_total'), name('request_seconds'));
+  calls.register(registry, `${prefix}requests_total`, `${prefix}request_seconds`);
   return {
     inboundConnections: counter('inbound_connections_total', 'Number of connections that the sidecar accepted from callers.', [
       'service',

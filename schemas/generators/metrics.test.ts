@@ -16,13 +16,16 @@ test('each metric says what it counts, with its unit', () => {
 
 test('docs/metrics.md covers each file that defines metrics', () => {
   const files = globSync(['src/**/*.ts', 'agent/**/*.ts', 'controller/**/*.ts', 'mesh-agent/**/*.ts'], { cwd: root });
-  const defining = files.filter((file) => /new (Gauge|Counter|Histogram|Summary)\b/.test(readFileSync(join(root, file), 'utf8')));
+  const defining = files.filter((file) =>
+    /\b(new (Gauge|Counter|Histogram|Summary)|metricsIn)\b/.test(readFileSync(join(root, file), 'utf8')),
+  );
   assert.deepEqual(defining.sort(), [
     'agent/core/metrics.ts',
     'agent/explain/usage/metrics.ts',
     'controller/metrics.ts',
     'mesh-agent/telemetry/metrics.ts',
     'src/chainfire/metrics.ts',
+    'src/platform/metrics.ts',
     'src/platform/net/health-server.ts',
   ]);
 });

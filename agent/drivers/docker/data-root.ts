@@ -5,7 +5,7 @@ import { hostname } from 'node:os';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/core/errors.ts';
 import { missingMountOf } from '#platform/system/fstab.ts';
-import { engineError } from '#agent/drivers/docker/api/errors.ts';
+import { failedTo } from '#agent/drivers/docker/api/errors.ts';
 
 export class DataRoot {
   readonly #docker: Docker;
@@ -36,7 +36,7 @@ export class DataRoot {
   }
 
   async #missingMount(): Promise<string | undefined> {
-    const asked = this.#docker.info().catch((error: unknown) => Promise.reject(engineError(error, 'read the data directory of Docker')));
+    const asked = this.#docker.info().catch(failedTo('read the data directory of Docker'));
     const { DockerRootDir: root, Name: host } = (await asked) as { DockerRootDir?: string; Name?: string };
     return root !== undefined && host === hostname() ? missingMountOf(`${root}/volumes`) : undefined;
   }

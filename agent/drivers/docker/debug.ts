@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import { dockerClient, type EngineSocket } from './client.ts';
 import { type DebugSpec, debugContainerBody, debugLabel, debugRunOf, labelNames, withoutLimits } from './container-spec.ts';
-import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
+import { engineError, failedTo, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { connectedRun, startCopy, startExec } from './exec.ts';
 import type { HeldStarts } from './held-starts.ts';
 import type { DockerImages } from './images.ts';
@@ -91,7 +91,7 @@ export class DebugContainers {
     const app = await this.#docker
       .getContainer(id)
       .inspect()
-      .catch((thrown: unknown) => Promise.reject(engineError(thrown, `inspect the container of ${labels.instance}`)));
+      .catch(failedTo(`inspect the container of ${labels.instance}`));
     const { copy, exec } = request;
     if (!copy && !exec) return this.#startBeside(unit, app, request, signal);
     const { exec: mayExec, host_access: ceiling } = policy.rules();
@@ -136,9 +136,7 @@ export class DebugContainers {
 
   /** Starts a container that waits for a user, and attaches to it. It is that of a task: the loop stops and removes it. */
   async #startHeld({ id, labels }: Unit, terminal: TerminalSize | undefined): Promise<DebugRun> {
-    return this.#attach(id, terminal, this.#options.engine.held.take(id)).catch((thrown: unknown) => {
-      throw thrown instanceof PhotonError ? thrown : engineError(thrown, `connect to the container of ${labels.instance}`);
-    });
+    return this.#attach(id, terminal, this.#options.engine.held.take(id)).catch(failedTo(`connect to the container of ${labels.instance}`));
   }
 
   async #attach(id: string, terminal: TerminalSize | undefined, start: () => Promise<unknown>): Promise<DebugRun> {

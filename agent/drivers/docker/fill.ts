@@ -140,7 +140,7 @@ export class VolumeFills {
       await this.#discard(volume)
         .then(() => (isOver ? removeIfPresent(parts.marker) : undefined))
         .catch(() => undefined);
-      throw error instanceof PhotonError ? error : engineError(error, what);
+      throw engineError(error, what);
     }
   }
 }

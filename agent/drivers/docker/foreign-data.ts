@@ -10,7 +10,7 @@ import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { type DataQuery, type ForeignData, howToStop, isSystemPath, sharingLabel } from '#plan/volumes/foreign.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
-import { engineError } from '#agent/drivers/docker/api/errors.ts';
+import { failedTo } from '#agent/drivers/docker/api/errors.ts';
 import { isPlain } from './volumes.ts';
 
 /** `source`: the name of a volume, or a path. `path`: where its files are. */
@@ -96,15 +96,13 @@ export class ForeignDataFinder {
   }
 
   async #volumes(): Promise<Docker.VolumeInspectInfo[]> {
-    const { Volumes } = await this.#docker.listVolumes().catch((error: unknown) => Promise.reject(engineError(error, 'list the volumes')));
+    const { Volumes } = await this.#docker.listVolumes().catch(failedTo('list the volumes'));
     return Volumes.filter(({ Labels }) => labelsOf(Labels).cluster !== this.#clusterId);
   }
 
   /** Lists the mounts of other programs' containers. `all`: also those of stopped ones. */
   async #mounts(all: boolean): Promise<ForeignMount[]> {
-    const listed = await this.#docker.listContainers({ all }).catch((error: unknown) => {
-      throw engineError(error, 'list the containers');
-    });
+    const listed = await this.#docker.listContainers({ all }).catch(failedTo('list the containers'));
     return listed.filter(({ Labels }) => labelsOf(Labels).cluster !== this.#clusterId).flatMap(mountsOf);
   }
 }

@@ -16,7 +16,7 @@ import { type TargetMount, targetProblem, userFileProblem } from '#plan/grants/m
 import { isRuncFixed, runcVersionOf } from '#plan/grants/runc.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
-import { engineError } from '#agent/drivers/docker/api/errors.ts';
+import { failedTo } from '#agent/drivers/docker/api/errors.ts';
 import { type ContainerMounts, isFileOfVolume, mayStartUnchecked } from './mounts.ts';
 import { joinedId } from './observed-unit.ts';
 import { isLayerInUse } from './pins.ts';
@@ -113,9 +113,7 @@ export class MountTargets {
 
   /** Returns the version of runc if it is old. Asks each time, so that an update of runc needs no restart. */
   async #oldRunc(): Promise<string | undefined> {
-    const answer = await this.#options.docker
-      .version()
-      .catch((error: unknown) => Promise.reject(engineError(error, 'read the version of runc')));
+    const answer = await this.#options.docker.version().catch(failedTo('read the version of runc'));
     const version = runcVersionOf(answer);
     return isRuncFixed(version) ? undefined : version;
   }
@@ -187,7 +185,7 @@ export class MountTargets {
     if (volumes.length === 0) return;
     const running = await this.#options.docker
       .listContainers({ filters: { volume: [...volumes] } })
-      .catch((error: unknown) => Promise.reject(engineError(error, 'list the containers of a volume')));
+      .catch(failedTo('list the containers of a volume'));
     const others = running.filter(({ Id }) => Id !== id);
     if (others.length === 0) return;
     await markShared([...volumes, ...others.flatMap(volumesOf)]);
@@ -197,10 +195,7 @@ export class MountTargets {
   async #noteJoined(found: Docker.ContainerInspectInfo, volumes: readonly string[]): Promise<void> {
     const id = joinedId(found);
     if (id === undefined) return;
-    const target = await this.#options.docker
-      .getContainer(id)
-      .inspect()
-      .catch((error: unknown) => Promise.reject(engineError(error, 'inspect the container to join')));
+    const target = await this.#options.docker.getContainer(id).inspect().catch(failedTo('inspect the container to join'));
     const all = [...volumes, ...volumesOf(target)];
     await this.#inTurn(all, () => markShared([...all, found.Id, target.Id]));
   }

@@ -6,7 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { hostSubnets, interfaceNames, isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { NetworkStore, UnitNetwork } from '#platform/ports.ts';
 import { restoreDockerChains } from '#platform/system/local-calls.ts';
-import { engineError, statusOf, messageOf } from '#agent/drivers/docker/api/errors.ts';
+import { engineError, failedTo, messageOf, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
 import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import { freeSubnets, ipv6SubnetOf, parsePool } from './subnets.ts';
@@ -98,15 +98,10 @@ export class DockerNetworks implements NetworkStore {
     }
   }
 
-  async #ours(): Promise<Listed[]> {
+  #ours(): Promise<Listed[]> {
     const { clusterId, nodeId } = this.#options;
-    try {
-      return await this.#docker.listNetworks({
-        filters: { label: [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`] },
-      });
-    } catch (error) {
-      throw engineError(error, 'list the networks');
-    }
+    const label = [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`];
+    return this.#docker.listNetworks({ filters: { label } }).catch(failedTo('list the networks'));
   }
 
   #described(network: Listed, here: ReadonlySet<string>): UnitNetwork | undefined {

@@ -68,7 +68,7 @@ export class DockerOneShots implements OneShots {
       return { code, errors: errors.toString() };
     } catch (thrown) {
       if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
-      throw thrown instanceof PhotonError ? thrown : engineError(thrown, `run a container of ${spec.labels.service}`);
+      throw engineError(thrown, `run a container of ${spec.labels.service}`);
     } finally {
       signal.removeEventListener('abort', end);
       end();

@@ -2,17 +2,14 @@
 import type { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 
-export interface LogsQuery {
-  follow: boolean;
-  since?: string;
-  tail?: number;
-  timestamps?: boolean;
-}
-
 type Dial = (options: object, done: (error: unknown, stream: Readable) => void) => void;
 
 /** Streams a container's output. `container.logs` keeps all of it in memory unless it follows, and parses that of a terminal as JSON. */
-export function openLogs(container: Docker.Container, query: LogsQuery, abortSignal?: AbortSignal): Promise<Readable> {
+export function openLogs(
+  container: Docker.Container,
+  query: { follow: boolean; since?: string; tail?: number; timestamps?: boolean },
+  abortSignal?: AbortSignal,
+): Promise<Readable> {
   const modem = container.modem as { dial: Dial };
   const statusCodes = { 200: true, 404: 'no such container', 500: 'server error' };
   const options = { stdout: true, stderr: true, ...query };

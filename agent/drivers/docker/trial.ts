@@ -66,7 +66,7 @@ export async function tryNetwork(config: AgentConfig, signal: AbortSignal): Prom
   try {
     return await trial.run();
   } catch (thrown) {
-    throw thrown instanceof PhotonError ? thrown : engineError(thrown, 'run a container');
+    throw engineError(thrown, 'run a container');
   } finally {
     await trial.remove();
   }

@@ -149,7 +149,6 @@ export class DockerVolumes implements VolumeStore {
       if (place) await removePlace(place);
       return true;
     } catch (error) {
-      if (error instanceof PhotonError) throw error;
       if (statusOf(error) === 404) return false;
       if (statusOf(error) === 409) throw inUse(name, error);
       throw engineError(error, `delete the volume ${name}`);

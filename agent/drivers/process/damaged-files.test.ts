@@ -11,7 +11,7 @@ import { StateFiles } from '#platform/system/state-files.ts';
 import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { TestLog } from '#store/testing/helpers.ts';
-import { createProcessEngine } from './engine.ts';
+import { ProcessEngine } from './engine.ts';
 import { LocalStarter } from '#agent/processes/supervisor.ts';
 
 let dataDir = '';
@@ -24,7 +24,7 @@ after(() => rmSync(dataDir, { recursive: true }));
 function nextRun(): { engine: Engine; broken: () => string[] } {
   const files = new StateFiles(diskFiles, new TestLog(), Date.now);
   const starter = new LocalStarter({ dataDir, files });
-  const engine = createProcessEngine({ clusterId: 'pt', nodeId: 'node-1', dataDir, starter, files });
+  const engine = new ProcessEngine({ clusterId: 'pt', nodeId: 'node-1', dataDir, starter, files });
   return { engine, broken: () => files.takeBroken().map(({ path }) => path) };
 }
 

@@ -4,7 +4,7 @@ import { readJournal } from '#agent/processes/journal.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
 import { findProcess } from './debug.ts';
-import { createProcessEngine } from './engine.ts';
+import { ProcessEngine } from './engine.ts';
 import { ExistingUnits } from './existing-units.ts';
 import { usageOfProcesses } from './usage.ts';
 
@@ -14,7 +14,7 @@ export function openProcessDriver({ clock, config, files, starter }: Omit<Driver
   const options = { ...ids, dataDir: config.data_dir, starter, files, ceiling: config.policy.host_access };
   const existing = new ExistingUnits({ ...options, clock });
   return {
-    engine: config.process.enabled ? existing.addTo(createProcessEngine({ ...options, ownUids: config.process.uid_range })) : undefined,
+    engine: config.process.enabled ? existing.addTo(new ProcessEngine({ ...options, ownUids: config.process.uid_range })) : undefined,
     readLogs: async (instanceId, query, signal) => {
       const source = await existing.journalOf(instanceId);
       return source ? readJournal(source, query, clock, signal) : starter.readLogs(appProcessPrefix + instanceId, query, signal);

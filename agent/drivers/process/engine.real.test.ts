@@ -11,7 +11,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { assignmentOf, configOf } from '#agent/testing/testbed.ts';
-import { createProcessEngine } from './engine.ts';
+import { ProcessEngine } from './engine.ts';
 import { ServiceUsers } from '#agent/processes/service-users.ts';
 import { LocalStarter } from '#agent/processes/supervisor.ts';
 
@@ -41,7 +41,7 @@ test('each service runs as a user of its own, and can read neither files of anot
   const choose = () => new ServiceUsers({ config: configOf('node-1'), files, path, uid: 0 }).choose(assignments);
   const users = await choose();
   assert.deepEqual(await choose(), users, 'the next agent chooses the same users');
-  const engine = createProcessEngine({
+  const engine = new ProcessEngine({
     clusterId: 'demo',
     nodeId: 'node-1',
     dataDir,

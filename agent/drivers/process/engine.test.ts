@@ -34,7 +34,7 @@ import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { openProcessDriver } from './driver.ts';
 import { isAlive, processesNaming, processesWith } from '#platform/system/procfs.ts';
 import { createProber } from '#agent/apps/health/probe.ts';
-import { createProcessEngine } from './engine.ts';
+import { ProcessEngine } from './engine.ts';
 import { LocalStarter } from '#agent/processes/supervisor.ts';
 import { starterConformance } from '#agent/testing/starter.conformance.ts';
 
@@ -54,7 +54,7 @@ after(async () => {
 const files = new StateFiles(diskFiles, new TestLog(), Date.now);
 const starter = () => new LocalStarter({ dataDir, files });
 const shell = (name: string, script: string): ProcessSpec => ({ name, command: '/bin/sh', args: ['-c', script], env: {} });
-const engine = (nodeId: string) => createProcessEngine({ clusterId: 'pt', nodeId, dataDir, starter: starter(), files });
+const engine = (nodeId: string) => new ProcessEngine({ clusterId: 'pt', nodeId, dataDir, starter: starter(), files });
 
 function fetchText(port: number): Promise<string> {
   return new Promise((resolve, reject) => {

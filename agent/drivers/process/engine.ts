@@ -37,11 +37,6 @@ export interface ProcessEngineOptions {
 const createdPrefix = 'created:';
 const removeTimeoutS = 10;
 
-/** Creates the engine, which has no images, networks or volumes. */
-export function createProcessEngine(options: ProcessEngineOptions): Engine {
-  return new ProcessEngine(options);
-}
-
 interface Stored {
   labels: UnitLabels;
   /** Undefined if its file is lost. */
@@ -49,7 +44,8 @@ interface Stored {
   process: ObservedProcess | undefined;
 }
 
-class ProcessEngine implements Engine {
+/** The engine, which has no images, networks or volumes. */
+export class ProcessEngine implements Engine {
   readonly driver = 'process';
   readonly title = 'the process engine';
   readonly #options: ProcessEngineOptions;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { pathsOf } from '#agent/config/config.ts';
 import type { Driver, DriverContext } from '#agent/core/driver.ts';
 import { findProcess } from '#agent/drivers/process/debug.ts';
-import { createProcessEngine } from '#agent/drivers/process/engine.ts';
+import { ProcessEngine } from '#agent/drivers/process/engine.ts';
 import { usageOfProcesses } from '#agent/drivers/process/usage.ts';
 import { defaultPath } from '#agent/processes/launch.ts';
 import { LogFiles } from '#agent/processes/log-file.ts';
@@ -29,7 +29,7 @@ export function openWasiDriver({ clock, config, files }: DriverContext): Driver 
   const starter = new LocalStarter({ dataDir, clock, files, logs });
   const ids = { clusterId: config.cluster.cluster_id, nodeId: config.node.node_id };
   const ceiling = config.policy.host_access;
-  const processes = createProcessEngine({
+  const processes = new ProcessEngine({
     ...ids,
     dataDir,
     files,

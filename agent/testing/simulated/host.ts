@@ -19,7 +19,7 @@ import type {
 } from '#platform/ports.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import type { MachineAddresses } from '#agent/core/interfaces.ts';
-import { createProcessEngine } from '#agent/drivers/process/engine.ts';
+import { ProcessEngine } from '#agent/drivers/process/engine.ts';
 import { ExistingUnits } from '#agent/drivers/process/existing-units.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { SimulatedPacketFilter } from './packet-filter.ts';
@@ -113,10 +113,10 @@ export class SimulatedHost implements SimulatedMachine {
     const processes = this.processes.starter(life);
     const files = new StateFiles(this.files.port(this.gate, life), { warn: () => undefined }, () => this.clock.now());
     const checkPort = (publish: { addr: string; port: number }): Promise<void> => this.#checkPort(publish);
-    const ofProcesses = createProcessEngine({ ...identity, starter: processes, files, checkPort });
+    const ofProcesses = new ProcessEngine({ ...identity, starter: processes, files, checkPort });
     const existing = new ExistingUnits({ ...identity, files, clock: this.clock, systemd: this.systemd.port(life, checkPort) });
     const ofModules =
-      this.modules && createProcessEngine({ ...identity, dataDir: `${identity.dataDir}/wasi`, starter: this.modules.starter(life), files });
+      this.modules && new ProcessEngine({ ...identity, dataDir: `${identity.dataDir}/wasi`, starter: this.modules.starter(life), files });
     return {
       life,
       engines: {

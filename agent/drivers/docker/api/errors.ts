@@ -230,3 +230,10 @@ export function engineError(thrown: unknown, doing: string, known: ErrorFacts = 
   }
   return new PhotonError('engine_failed', `could not ${doing}: ${words}`, { cause: thrown });
 }
+
+/** Returns a handler for `catch` that throws the `engineError`. */
+export function failedTo(doing: string): (thrown: unknown) => never {
+  return (thrown) => {
+    throw engineError(thrown, doing);
+  };
+}

@@ -3,10 +3,9 @@
 import { callbackify } from 'node:util';
 import type Docker from 'dockerode';
 import { diskFiles } from '#platform/system/files.ts';
-import type { LogsQuery } from '#agent/drivers/docker/stream.ts';
 import { createNetwork, listNetworks, removeNetwork } from './bridges.ts';
 import { attachLater, createContainer, inspectContainer, readContainer, removeContainer, startContainer } from './containers.ts';
-import { openLogFile } from './logs.ts';
+import { type LogsQuery, openLogFile } from './logs.ts';
 import { type Apis, apisOf, type Dialer, type Request } from './requests.ts';
 import { asDockersVolume, createVolume, inspectImage, pullImage, removeImage, withDockersNames } from './storage.ts';
 

@@ -6,8 +6,7 @@ import { buffer } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { DockerFrames } from '#plan/logs/docker-frames.ts';
 import { directoryIn } from '#agent/drivers/docker/podman-fill.ts';
-import type { LogsQuery } from '#agent/drivers/docker/stream.ts';
-import { openLogFile } from './logs.ts';
+import { type LogsQuery, openLogFile } from './logs.ts';
 
 async function scratch(t: TestContext): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'podman-'));

@@ -6,7 +6,13 @@ import { addAbortSignal, Readable } from 'node:stream';
 import { positionOf } from '#plan/logs/docker-frames.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { unlessMissing } from '#platform/system/files.ts';
-import type { LogsQuery } from '#agent/drivers/docker/stream.ts';
+
+export interface LogsQuery {
+  follow: boolean;
+  since?: string;
+  tail?: number;
+  timestamps?: boolean;
+}
 
 const chunkBytes = 65_536;
 /** Lines that Podman has read together have the same time. They take less room than this, even if all are empty. */

@@ -7,40 +7,32 @@ import { repeat } from '#platform/time/periodic.ts';
 import { calledName, parseCalledName } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
-import type { ModeSettings } from '#plan/network/policies/mtls-policy.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import { type Refusal, Refusals } from '#plan/network/policies/refusal-counts.ts';
 import type { StoreIdentity, StoreOptions } from '#store/options.ts';
-import type { AccessLogMode } from './telemetry/access-log.ts';
 import { countedTogether, type InboundCount, type ServedService } from './admin.ts';
 import type { ClusterConfig, ServiceConfig } from './config/config.ts';
 import { ConfigSource, watchPath } from './config/config-watch.ts';
 import { Discovery } from './discovery/discovery.ts';
 import { readIdentity } from './config/identity.ts';
 import { Clients } from './io/clients.ts';
-import type { Limits } from './io/limits.ts';
 import { listeningAt, reclaimPaths } from './io/listen.ts';
-import type { MeshMetrics } from './telemetry/metrics.ts';
 import { RecentCalls } from './telemetry/recent-calls.ts';
-import { MeshService } from './service.ts';
+import { MeshService, type ServicePorts } from './service.ts';
 import { AddressTable } from './names/address-table.ts';
 import type { Caller } from './names/callers.ts';
 import { Names, type NamesConfig } from './names/names.ts';
 import type { Serving } from './handover.ts';
 
-export interface MeshAgentOptions extends BasePorts {
+export interface MeshAgentOptions extends BasePorts, Pick<ServicePorts, 'accessLog' | 'limits' | 'metrics' | 'settings'> {
   /** Directories of files, or single files. */
   config: readonly string[];
   stateDir: string | undefined;
-  settings: Omit<ModeSettings, 'config'>;
   /**
    * Opens the configured store. Over https the client uses `identity` if no certificate is configured. `currentEndpoints`
    * returns those of the latest configuration.
    */
   openStore: (cluster: ClusterConfig, follow: Required<Pick<StoreOptions, 'identity' | 'currentEndpoints'>>) => Promise<Store>;
-  limits: Limits;
-  accessLog: AccessLogMode;
-  metrics: MeshMetrics;
   /** How often to check files, in addition to watching them. */
   lookMs: number;
   /** Replaces another process, which serves until this one is ready: this one first loads all records of its services. */

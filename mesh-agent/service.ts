@@ -442,13 +442,14 @@ export class MeshService {
   }
 
   async #listenInbound(name: string): Promise<Listener> {
-    const { clients, clock, discovery, limits, metrics, random, refusals, recentCalls } = this.#ports;
+    const { discovery } = this.#ports;
     const { name: service, cluster, instances } = this.#config;
     const instance = instances.find((one) => inboundName(one) === name);
     if (!instance) return { stop: () => Promise.resolve(), leave: () => Promise.resolve() };
     const { id, port, protocol } = instance;
     const called = calledName({ service, ...(port !== undefined && { port }) });
     const inbound = new Inbound({
+      ...this.#ports,
       service,
       called,
       clusterId: cluster.cluster_id,
@@ -460,14 +461,7 @@ export class MeshService {
       revoked: () => discovery.revoked(),
       hasStore: () => discovery.isLive,
       hasOther: () => discovery.target(called)?.endpoints.some(({ instanceId }) => instanceId !== id) ?? false,
-      clock,
-      random,
-      clients,
-      limits,
       log: this.#log,
-      metrics,
-      refusals,
-      recentCalls,
       accessLog: this.#accessLog,
     });
     await inbound.listen();

@@ -52,19 +52,15 @@ interface Worker {
 
 export class Workers implements Serving {
   readonly #options: WorkersOptions;
-  readonly #count: number;
-  readonly #log: Log;
   readonly #running = new Map<number, Worker>();
   #stopping = false;
 
   constructor(options: WorkersOptions) {
     this.#options = options;
-    this.#count = options.count;
-    this.#log = options.log;
   }
 
   start(): void {
-    for (let index = 0; index < this.#count; index++) this.#start(index, (where) => listeningBefore(where, index));
+    for (let index = 0; index < this.#options.count; index++) this.#start(index, (where) => listeningBefore(where, index));
   }
 
   async services(): Promise<ServedService[]> {
@@ -105,10 +101,11 @@ export class Workers implements Serving {
 
   async unready(): Promise<string | undefined> {
     const all = await this.#ask<string | undefined>('unready');
-    const missing = this.#count - all.length;
+    const { count } = this.#options;
+    const missing = count - all.length;
     const problems = new Set([
       ...all.filter((one) => one !== undefined),
-      ...(missing > 0 ? [`${missing} of ${this.#count} processes are not running`] : []),
+      ...(missing > 0 ? [`${missing} of ${count} processes are not running`] : []),
     ]);
     return problems.size === 0 ? undefined : [...problems].join('\n');
   }
@@ -125,7 +122,7 @@ export class Workers implements Serving {
 
   async hasBegun(): Promise<boolean> {
     const all = await this.#ask<boolean>('hasBegun');
-    return all.length === this.#count && all.every((one) => one);
+    return all.length === this.#options.count && all.every((one) => one);
   }
 
   async leave(withinMs: number): Promise<void> {
@@ -159,7 +156,7 @@ export class Workers implements Serving {
     this.#running.delete(index);
     if (this.#stopping) return;
     this.#startLater(index);
-    this.#log.error({ worker: index, ...how }, 'a process of the mesh agent ended and will be restarted');
+    this.#options.log.error({ worker: index, ...how }, 'a process of the mesh agent ended and will be restarted');
   }
 
   #startLater(index: number): void {

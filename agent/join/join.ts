@@ -14,7 +14,7 @@ import { askAddresses, askStoreEndpoints } from '#api/signer-client.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { type AgentConfig, parseAgentConfig, pathsOf } from '#agent/config/config.ts';
 import { type FoundParts, firstConfig } from './initial-config.ts';
-import { hasJoined, nodeCertificates } from '#agent/certificates/node-certificate.ts';
+import { credentialsReader, hasJoined, nodeCertificates } from '#agent/certificates/node-certificate.ts';
 import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
 import { readAgent, refuseForeign } from '#agent/store/persisted-state.ts';
 import type { MachineFacts } from '#agent/core/interfaces.ts';
@@ -28,7 +28,6 @@ import {
   writeOwnKey,
   writeWireguardState,
 } from '#platform/system/wireguard.ts';
-import { credentialsReader } from '#agent/certificates/node-certificate.ts';
 
 export interface JoinOptions {
   /** `https://HOST:PORT` of one or more controllers, asked in order. */

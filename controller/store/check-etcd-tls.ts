@@ -5,20 +5,16 @@
 // Callers must: call `close`.
 import type { X509Certificate } from 'node:crypto';
 import { noteException } from '#platform/exceptions.ts';
-import type { Clock, Timer } from '#platform/ports.ts';
+import type { Timer } from '#platform/ports.ts';
 import type { Controller } from '#model/core/generated.ts';
-import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import type { Authorities } from '#pki/ca/authority.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
-import { ownCertificates } from './client-certificate.ts';
+import { ownCertificates, type StoreIdentityOptions } from './client-certificate.ts';
 
-export interface EtcdTlsCheckOptions {
+export interface EtcdTlsCheckOptions extends StoreIdentityOptions {
   /** Current endpoints of the store. */
   endpoints: () => readonly string[];
-  authorities: CaDirectory;
-  clusterId: string;
-  clock: Clock;
   onChange: () => void;
 }
 

@@ -2,19 +2,14 @@
 // Guarantees: a session serves one caller's connection at a time, so that callers do not affect each other; it passes to the client's next
 // connection once the previous one has closed and no request is open; simultaneous requests share one new connection.
 import type { Socket } from 'node:net';
-import type { Clock } from '#platform/ports.ts';
 import type { Connection } from '#http2/connection.ts';
 import type { Field } from '#http2/field.ts';
 import type { Stream, StreamUser } from '#http2/stream.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
-import { Session } from './session.ts';
+import { Session, type SessionOptions } from './session.ts';
 
-export interface SessionsOptions {
+export interface SessionsOptions extends Omit<SessionOptions, 'limits' | 'onClose'> {
   connect: () => Promise<Socket>;
-  clock: Clock;
-  greetingMs: number;
-  idleMs: number;
-  lostMs: number;
 }
 
 export interface SessionRequest {

@@ -2,10 +2,9 @@
 //
 //   open ─stopAccepting→ stopped ─listen→ open
 //   open, stopped ─handOver→ handed_over, which is final
-import { createServer, type Server, type Socket } from 'node:net';
-import { containEach } from '#platform/exceptions.ts';
+import type { Server, Socket } from 'node:net';
 import type { Address } from '#mesh-agent/config/config.ts';
-import { closeServer, listen } from '#mesh-agent/io/listen.ts';
+import { closeServer, createTcpServer, listen } from '#mesh-agent/io/listen.ts';
 
 /** `closed` resolves when the last connection has closed. */
 type PortState =
@@ -22,8 +21,7 @@ export class ListeningPort {
   #state: PortState = { is: 'open' };
 
   constructor(accept: (tcp: Socket) => Promise<void>) {
-    this.#server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 });
-    this.#server.on('connection', containEach('connection', accept));
+    this.#server = createTcpServer(accept);
   }
 
   get state(): Readonly<PortState> {

@@ -2,9 +2,9 @@
 import type { BindOptions, Socket as DatagramSocket } from 'node:dgram';
 import { rmSync, statSync } from 'node:fs';
 import { chmod, rename, stat } from 'node:fs/promises';
-import { connect, type ListenOptions, type Server } from 'node:net';
+import { connect, createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
-import { contain } from '#platform/exceptions.ts';
+import { contain, containEach } from '#platform/exceptions.ts';
 import { startListening } from '#platform/net/listen.ts';
 import type { Clock } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
@@ -40,6 +40,12 @@ export function listeningAt(where: string): Listening {
   const server = servers.get(where);
   if (!server?.listening) return undefined;
   return typeof server.address() === 'string' ? true : ListeningSocket.of(server);
+}
+
+/** Creates a server whose connections can be spliced. An exception in `accept` ends only its connection. */
+export function createTcpServer(accept: (socket: Socket) => unknown): Server {
+  const options = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
+  return createServer(options, containEach('connection', accept));
 }
 
 /** Listens at an address. Throws PhotonError `port_taken` if the address is in use or does not exist. */

@@ -3,8 +3,8 @@
 // unknown is refused, never forwarded. The next process shares the sockets before this one closes them. Each caller has its own sockets for
 // DNS queries, so a flood overflows only the queues of its sender.
 import { createSocket, type Socket as DatagramSocket } from 'node:dgram';
-import { createServer, type Server, type Socket } from 'node:net';
-import { contain, containEach } from '#platform/exceptions.ts';
+import type { Socket } from 'node:net';
+import { contain } from '#platform/exceptions.ts';
 import { isLoopback } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import {
@@ -18,7 +18,7 @@ import {
 import { gatewayOf, parseSubnet } from '#plan/core/subnet.ts';
 import { CallFailure, failureAnswer } from '#mesh-agent/io/call-failure.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
-import { closeServer, listenAt, listenForDatagrams } from '#mesh-agent/io/listen.ts';
+import { closeServer, createTcpServer, listenAt, listenForDatagrams } from '#mesh-agent/io/listen.ts';
 import { detect } from '#mesh-agent/io/protocol-detect.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import { stopReceiving } from '#mesh-agent/io/process-messages.ts';
@@ -191,10 +191,7 @@ export class Names {
   }
 
   async #listen(address: { host: string; port: number }): Promise<Listener> {
-    const server: Server = createServer(
-      { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 },
-      containEach('connection', (socket: Socket) => this.#accept(socket)),
-    );
+    const server = createTcpServer((socket: Socket) => this.#accept(socket));
     // With `reusePort`, only this user can open the port again, for the address of one caller.
     await listenAt(server, { ...address, exclusive: true, reusePort: true }, { where: `${address.host}:${address.port}` });
     return { leave: () => (closeServer(server), Promise.resolve()) };

@@ -98,24 +98,18 @@ export class Connections {
   }
 
   async #open(target: string, route: Route): Promise<Socket> {
-    const { clusterId, discovery, clock, limits, metrics, refusals, service, log } = this.#options;
+    const { discovery, clock, metrics, refusals, service, log } = this.#options;
     const identity = this.#options.identity();
     let dialled: Dialled;
     try {
       dialled = await dial({
-        address: route.address,
-        transport: route.transport,
+        ...this.#dialOptions(target, route),
         namedPort: route.namedPort,
         hasPreamble: route.hasPreamble,
-        service: parseCalledName(target).service,
-        clusterId,
         identity,
         // Uses the revocations at the end of the handshake, not at its start.
         revoked: { has: (fingerprint) => discovery.revoked().has(fingerprint) },
         onRefused: ({ reason, spiffeId }) => refusals.note(service, spiffeId, reason),
-        clock,
-        connectMs: limits.connectMs,
-        handshakeMs: limits.handshakeMs,
       });
     } catch (thrown) {
       const failure = thrownFailure(thrown);
@@ -129,6 +123,12 @@ export class Connections {
     this.#live.set(stream, { target, endpoint: route.key, transport: route.transport, since: clock.now(), far, own });
     stream.once('close', () => this.#live.delete(stream));
     return stream;
+  }
+
+  #dialOptions(target: string, { address, transport }: Route) {
+    const { clock, clusterId, limits } = this.#options;
+    const { connectMs, handshakeMs } = limits;
+    return { address, transport, service: parseCalledName(target).service, clusterId, clock, connectMs, handshakeMs };
   }
 
   /** Drops the connections that are outdated. Call after a change of discovery, policies, revocations or the identity. */
@@ -151,20 +151,14 @@ export class Connections {
   }
 
   /** Lets the drain of an instance end early. If this fails, the instance waits until no caller has connected for a while. */
-  async #confirmLeaving(target: string, { address, transport }: Route): Promise<void> {
-    const { clock, clusterId, discovery, identity, limits } = this.#options;
+  async #confirmLeaving(target: string, route: Route): Promise<void> {
+    const { clock, discovery, identity, limits } = this.#options;
     const { stream } = await dial({
-      address,
-      transport,
+      ...this.#dialOptions(target, route),
       isLeaving: true,
-      service: parseCalledName(target).service,
-      clusterId,
       identity: identity(),
       revoked: discovery.revoked(),
       onRefused: () => undefined,
-      clock,
-      connectMs: limits.connectMs,
-      handshakeMs: limits.handshakeMs,
     });
     // The peer closes the connection: a reset from this side could overtake the end of the handshake.
     const cancel = clock.deadline(limits.handshakeMs, () => stream.destroy());

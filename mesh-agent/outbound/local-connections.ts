@@ -1,9 +1,8 @@
 // Connections that a service's own app has opened, on a port of its own or to a virtual address.
-import { createServer, type Server, type Socket } from 'node:net';
-import { containEach } from '#platform/exceptions.ts';
+import type { Socket } from 'node:net';
 import type { Clock } from '#platform/ports.ts';
 import type { LocalAddress } from '#mesh-agent/config/config.ts';
-import { closeServer, drained, listen } from '#mesh-agent/io/listen.ts';
+import { closeServer, createTcpServer, drained, listen } from '#mesh-agent/io/listen.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 
 export class LocalConnections {
@@ -54,10 +53,7 @@ export async function openLocalPort({ address, take, closeIdle, clock }: LocalPo
     open.add(socket);
     return take(socket);
   };
-  const server: Server = createServer(
-    { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 },
-    containEach('connection', onConnection),
-  );
+  const server = createTcpServer(onConnection);
   await listen(server, address);
   return { stop: (drainMs) => open.drain(clock, drainMs, closeIdle, closeServer(server)), leave: () => closeServer(server) };
 }

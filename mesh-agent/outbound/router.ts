@@ -14,9 +14,8 @@ import { Balancer } from './balancer.ts';
 import { Connections, type ConnectionsOptions, type LiveConnection } from './connections.ts';
 import type { Target } from '#mesh-agent/discovery/discovery.ts';
 import { asCallFailure, CallFailure } from '#mesh-agent/io/call-failure.ts';
-import { exchange, type ExchangeResult } from '#mesh-agent/http1/proxy-request.ts';
-import { isRepeatable, type RequestHead } from '#mesh-agent/http1/message-head.ts';
-import type { Downstream } from '#mesh-agent/http1/downstream.ts';
+import { exchange, type ExchangeOptions, type ExchangeResult } from '#mesh-agent/http1/proxy-request.ts';
+import { isRepeatable } from '#mesh-agent/http1/message-head.ts';
 import { relay } from '#mesh-agent/http2/relay.ts';
 import type { Http2Request } from '#mesh-agent/http2/request.ts';
 import { noneDropped, ownInAnswers } from '#mesh-agent/http1/reserved-headers.ts';
@@ -29,14 +28,7 @@ export interface CallsOptions extends BasePorts, ConnectionsOptions, RoutingOpti
   takesOver?: boolean;
 }
 
-export interface HttpCall {
-  downstream: Downstream;
-  request: RequestHead;
-  /** The head to send, with its empty line. */
-  head: string;
-  /** Whether to close the client's connection after the response. */
-  closeAfter: () => boolean;
-}
+export type HttpCall = Pick<ExchangeOptions, 'closeAfter' | 'downstream' | 'head' | 'request'>;
 
 /** The result of a call whose response has begun. */
 export interface Carried {

@@ -1,10 +1,10 @@
 // The TCP and UDP routes of an ingress node: ports that any client may call, and that lead to one service each.
 // Guarantees: a change of one route touches no other; no port is shared with another program; the bytes of a client are never parsed.
 import { createSocket } from 'node:dgram';
-import { createServer, isIPv6, type Socket } from 'node:net';
+import { isIPv6, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { Duplex } from 'node:stream';
-import { contain, containEach } from '#platform/exceptions.ts';
+import { contain } from '#platform/exceptions.ts';
 import type { BasePorts } from '#platform/ports.ts';
 import { calledName, isUnspecified, senderOf } from '#model/core/address.ts';
 import { asPhotonError } from '#model/core/errors.ts';
@@ -12,7 +12,7 @@ import { streamName } from '#model/ingress/routes.ts';
 import { afterFailure, type Backoff, backoffFor } from '#plan/core/backoff.ts';
 import type { StreamConfig } from '#mesh-agent/config/config.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
-import { closeServer, isFirstWorker, listenAt, listenForDatagrams } from '#mesh-agent/io/listen.ts';
+import { closeServer, createTcpServer, isFirstWorker, listenAt, listenForDatagrams } from '#mesh-agent/io/listen.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import { RefusalLog } from '#mesh-agent/names/refusal-log.ts';
 import { UdpFlows } from '#mesh-agent/names/udp-flows.ts';
@@ -180,10 +180,7 @@ export class Streams {
       connections.add(socket);
       return outbound.carry(socket, calledName(config));
     };
-    const server = createServer(
-      { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 },
-      containEach('connection', take),
-    );
+    const server = createTcpServer(take);
     const { listen: port } = config;
     await listenAt(server, { ...(host !== '' && { host }), port, exclusive: true }, { where: `route ${host}:${port}` });
     return () => void closeServer(server);

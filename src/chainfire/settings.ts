@@ -9,15 +9,10 @@ import { version } from '#platform/version.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { exposedEndpoint, exposure, storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { type ClientLimits, defaultLimits } from './clients.ts';
-import type { Address, TlsFiles } from './server.ts';
+import type { Address, ServerOptions, TlsFiles } from './server.ts';
 import type { StoreOptions } from './store.ts';
 
-export interface Settings extends Pick<StoreOptions, 'dir' | 'quotaBytes' | 'keep'> {
-  name: string;
-  listen: readonly Address[];
-  /** The URLs that the member list shows to clients; absent: the URLs where the server listens. */
-  advertised?: readonly string[];
-  tls?: TlsFiles;
+export interface Settings extends Pick<ServerOptions, 'advertised' | 'dir' | 'keep' | 'listen' | 'name' | 'quotaBytes' | 'tls'> {
   /** A URL that other machines can reach without TLS. */
   exposed?: string;
   sameUser: boolean;

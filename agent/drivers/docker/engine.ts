@@ -30,7 +30,7 @@ import { HeldStarts } from './held-starts.ts';
 import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
 import { ContainerMounts, writtenBy } from './mounts.ts';
-import { DockerNetworks } from './networks.ts';
+import { DockerNetworks, type NetworkOptions } from './networks.ts';
 import { DockerOneShots } from './one-shots.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { fixedAddressOf, unitOf } from './observed-unit.ts';
@@ -53,13 +53,9 @@ import { DockerVolumes } from './volumes.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
 
 /** How to reach Docker, and which of its containers belong to this node. */
-export interface DockerOptions extends EngineSocket {
-  clusterId: string;
-  nodeId: string;
+export interface DockerOptions extends EngineSocket, NetworkOptions {
   /** Address of apps on this node, for messages. */
   appAddr: string;
-  networkPool: string;
-  networkPrefix: number;
   /** For the content of `run.files`. */
   filesDirectory: string;
   /** Files that containers of all services may mount. */

@@ -31,10 +31,6 @@ const roleKey = (name: string): Buffer => Buffer.from(`role/${name}`);
 const enabledKey = Buffer.from('enabled');
 const revisionKey = Buffer.from('revision');
 
-function hashOf(password: string, salt: string): Buffer {
-  return scryptSync(password, salt, hashLength);
-}
-
 const hashAside = promisify<string, string, number, Buffer>(scrypt);
 
 export type Access = 'read' | 'write';
@@ -288,7 +284,7 @@ const hasCluster = (range: KeyRange): boolean => covers(range, below(clusterPref
 
 function hashed(password: string): { salt: string; hash: string } {
   const salt = randomBytes(16).toString('base64');
-  return { salt, hash: hashOf(password, salt).toString('base64') };
+  return { salt, hash: scryptSync(password, salt, hashLength).toString('base64') };
 }
 
 const isSameRange = (left: { key: Buffer; range_end: Buffer }, right: { key: Buffer; range_end: Buffer }): boolean =>

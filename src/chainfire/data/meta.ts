@@ -1,7 +1,6 @@
 // The store's own records: its revisions and its ids.
 import { randomBytes } from 'node:crypto';
-import type { Place } from './records.ts';
-import { placeKey, readPlace } from './records.ts';
+import { type Place, placeKey, readPlace } from './records.ts';
 import type { Data } from './database.ts';
 
 const keys = {

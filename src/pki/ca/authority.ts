@@ -3,8 +3,7 @@
 // Guarantees: a generation is written atomically, with key mode 0600, and never overwritten; it is refused if other users can read a key, a
 // key does not match its certificate, or the root did not issue the CA. The key of the root is never in the directory: no program
 // needs it.
-import type { KeyObject } from 'node:crypto';
-import { X509Certificate } from 'node:crypto';
+import { type KeyObject, X509Certificate } from 'node:crypto';
 import { chown, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';

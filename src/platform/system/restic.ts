@@ -12,14 +12,12 @@ import { LineSplitter } from '#plan/logs/lines.ts';
 import { type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
+import type { TargetKeys } from '#model/backups/backups.ts';
 import { findProgram, tryKill } from './exec.ts';
 import { dependent, loginEnvironment, sshFlags, withoutKeys, withSshKey } from './target-login.ts';
 
-export interface ResticKeys {
+export interface ResticKeys extends TargetKeys {
   password: string;
-  access_key_id?: string;
-  secret_access_key?: string;
-  private_key?: string;
 }
 
 export interface ResticOptions {

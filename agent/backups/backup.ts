@@ -9,6 +9,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import { dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
+import { hookMs } from '#plan/backups/settings.ts';
 import { kindOfImage } from '#plan/volumes/databases.ts';
 import { sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import { specBesideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
@@ -21,7 +22,6 @@ import { runOnEach, type Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
 import { type BackupContext, dumpPath, isFinished, toSaved, Session, sqliteFilePrefix, tags } from './session.ts';
 
-const hookMs = 600_000;
 const startMs = 60_000;
 const mostListed = 100;
 /** Each is an argument of restic, and a part of every list of snapshots. */

@@ -10,12 +10,12 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { roomForCopies } from '#plan/volumes/disks.ts';
 import type { Clock, VolumeDirectories } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 
 /** No service can use a name with this ending. */
 const pattern = /(^|\/\.)photoncloud-scratch-[0-9a-f]{16}\.slot-0$/;
-const mostReserveBytes = 1_073_741_824;
 const checkSpaceEveryMs = 50;
 
 /** Returns the name of a scratch directory: a named volume, or a directory beside a path of the machine. */
@@ -79,8 +79,8 @@ export class Scratch {
 async function roomOf(directories: readonly string[]): Promise<number[]> {
   const disks = new Map<number, number>();
   for (const directory of directories) {
-    const [{ dev }, { bavail, blocks, bsize }] = await Promise.all([stat(directory), statfs(directory)]);
-    disks.set(dev, Math.max(0, bavail * bsize - Math.min((blocks * bsize) / 10, mostReserveBytes)));
+    const [{ dev }, space] = await Promise.all([stat(directory), statfs(directory)]);
+    disks.set(dev, roomForCopies(space));
   }
   return [...disks.values()];
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf, reportedKeyOf } from '#model/core/keys.ts';
-import { ShareUsages } from '#plan/store/share-usage.ts';
+import { ShareUsages } from '#plan/store/suspension.ts';
 import type { Guard, Store } from '#platform/ports.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';

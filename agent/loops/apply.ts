@@ -2,7 +2,7 @@
 // Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
 import type { Handlers } from '#loop/executor.ts';
 import type { AskLogin, ClusterLogin, MayUseImage, CaddyAdmin, Engine, ImageStore, Signer } from '#platform/ports.ts';
-import { drainSecondsOf } from '#model/network/defaults.ts';
+import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { LoginUser } from '#api/protocol.ts';
 import type { DriverName, VolumeOrder } from '#model/core/generated.ts';

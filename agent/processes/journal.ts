@@ -9,7 +9,7 @@ import { LineSplitter } from '#plan/logs/lines.ts';
 import type { Clock, Output } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { defaultPath } from './launch.ts';
-import { outputBytes, outputOf } from './output.ts';
+import { outputBytes, outputOf } from '#plan/jobs/kept-output.ts';
 
 /** The entries of one unit. */
 export interface JournalSource {

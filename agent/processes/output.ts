@@ -1,22 +1,8 @@
-// Reads the last output of an app, as text for a record.
-// Guarantees: at most 64 KiB, and whole lines if possible. Invalid UTF-8 is replaced.
+// Reads the last output of a process from its log file.
 import { open } from 'node:fs/promises';
 import type { Output } from '#platform/ports.ts';
 import { unlessMissing } from '#platform/system/files.ts';
-
-export const outputBytes = 65_536;
-
-/** Converts the last bytes to text within the size limit. `earlier`: the app wrote more before these bytes. */
-export function outputOf(bytes: Buffer, earlier: boolean): Output {
-  const cut = earlier || bytes.length > outputBytes;
-  let from = Math.max(0, bytes.length - outputBytes);
-  const newline = cut ? bytes.indexOf(0x0a, from) : -1;
-  if (newline >= 0 && newline < bytes.length - 1) from = newline + 1;
-  // The replacement of a split character is longer than the character.
-  let text = bytes.toString('utf8', from);
-  if (text.length > outputBytes) text = text.slice(-outputBytes);
-  return { text, cut };
-}
+import { outputBytes, outputOf } from '#plan/jobs/kept-output.ts';
 
 /** Returns the end of a log file; empty if it is missing. If the file was rotated, the previous output is in `rotated`. */
 export async function outputOfFile(path: string, rotated: string): Promise<Output> {

@@ -6,8 +6,7 @@
 // store.
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { NodeClient } from '#plan/access/access-roles.ts';
-import { ShareUsages } from '#plan/store/share-usage.ts';
-import { planSuspension, suspensionOf } from '#plan/store/suspension.ts';
+import { planSuspension, ShareUsages, suspensionOf } from '#plan/store/suspension.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { SharePart } from '#plan/store/node-share.ts';

@@ -2,6 +2,7 @@
 // Guarantees: fields, 1xx responses, trailers, resets and flow control pass at once in both directions, and either side may end first; a
 // truncated response never looks complete; a request that the upstream has certainly not processed (RFC 9113 §8.7) is reported as `unsent`
 // if its whole body is still available.
+import { grpcFaults } from '#plan/explain/usage/calls.ts';
 import { errorHeader } from '#client/failures.ts';
 import { contain, endOwner } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -15,9 +16,6 @@ import type { Dropped } from '#mesh-agent/http1/headers.ts';
 import { ownInRequests } from '#mesh-agent/http1/reserved-headers.ts';
 import { grpcStatus, type Http2Request, type Try } from './request.ts';
 import type { Sessions } from './sessions.ts';
-
-/** The statuses of gRPC that mean a fault of the server: unknown, deadline exceeded, unimplemented, internal, unavailable, data loss. */
-const grpcFaults: ReadonlySet<string | undefined> = new Set(['2', '4', '12', '13', '14', '15']);
 
 export interface RelayOptions {
   request: Http2Request;

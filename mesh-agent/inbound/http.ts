@@ -20,6 +20,7 @@ import type { Http2Request } from '#mesh-agent/http2/request.ts';
 import { Sessions } from '#mesh-agent/http2/sessions.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import { ownInAnswers, ownInRequests, peerHeader } from '#mesh-agent/http1/reserved-headers.ts';
+import { countsAsError } from '#plan/explain/usage/calls.ts';
 import type { CallWindow } from '#mesh-agent/telemetry/call-window.ts';
 import { traceField } from '#mesh-agent/telemetry/trace-context.ts';
 
@@ -175,7 +176,7 @@ export class InboundHttp {
     const failure = failureOf(result);
     const code = failure?.code ?? (result.end === 'cut' ? `cut_by_${result.by}` : undefined);
     const status = failure?.status ?? (result.end === 'answered' ? result.status : undefined);
-    this.#options.calls.note(hasFailed(result));
+    this.#options.calls.note(countsAsError(result));
     this.#log(call, status, code);
     if (failure) throw failure;
   }
@@ -201,12 +202,6 @@ export class InboundHttp {
 interface CallFacts extends Pick<FinishedCall, 'protocol' | 'method' | 'path' | 'traceparent'> {
   peer: string | undefined;
   startedAt: number;
-}
-
-/** Checks whether the app has failed. A caller that leaves, or that asks for something wrong, is no fault of the app. */
-function hasFailed(result: ExchangeResult): boolean {
-  if (result.end === 'answered') return result.status >= 500 || result.isGrpcFault === true;
-  return result.end !== 'cut' || result.by === 'upstream';
 }
 
 function failureOf(result: ExchangeResult): CallFailure | undefined {

@@ -34,7 +34,7 @@ import { DockerNetworks, type NetworkOptions } from './networks.ts';
 import { DockerOneShots } from './one-shots.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { fixedAddressOf, unitOf } from './observed-unit.ts';
-import { outputBytes, outputOf } from '#agent/processes/output.ts';
+import { outputBytes, outputLines, outputOf } from '#plan/jobs/kept-output.ts';
 import { listKernelDirectory, readKernelFile } from '#agent/processes/kernel-files.ts';
 import { openLogs, withoutHeads } from './stream.ts';
 import { ConfigFiles } from './config-files.ts';
@@ -84,8 +84,6 @@ const inspectAtOnce = 16;
 /** How long to wait for the removal of a container, or until its name is free. */
 const lingerMs = 8_000;
 const lingerStepMs = 200;
-/** The engine limits output by lines, not bytes. */
-const outputLines = 2_000;
 /** A killed container that still runs after this time has a problem in the kernel. */
 const killTimeoutMs = 20_000;
 /** Podman reports a health check before it saves the result, and does not report one that hangs. */

@@ -4,10 +4,10 @@ import { opendir } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import { hasDatabaseFiles } from '#agent/volumes/find-copy.ts';
 import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
-import { type DataQuery, type ForeignData, howToStop, isSystemPath, sharingLabel } from '#plan/volumes/foreign.ts';
+import { type DataQuery, type ForeignData, isSystemPath, refuseStart, sharingLabel } from '#plan/volumes/foreign.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';
@@ -64,24 +64,15 @@ export class ForeignDataFinder {
     return mounts.some(({ use }) => use.project === name) || volumes.some(({ Labels }) => Labels?.[`${compose}.project`] === name);
   }
 
-  /**
-   * Throws `process_failed` if a container of another program may write to one of these places, and engine_*. On `usedCopies`, the app has
-   * already run, and a file server must not keep it down: without a database there, only its predecessor of Docker Compose counts.
-   */
+  /** Throws as `refuseStart` does for each of these places, and engine_*. On `usedCopies`, the app has already run. */
   async refuseWriters(places: readonly DataPlace[], service: string, usedCopies: readonly string[]): Promise<void> {
     if (places.length === 0) return;
     const mounts = await this.#mounts(false);
     const writersOf = await findWriters(places, mounts);
-    const isPredecessor = (container: string): boolean =>
-      mounts.some(
-        ({ use }) => use.container === container && `-${service}`.endsWith(`-${use.service.toLowerCase().replaceAll(/[_.]+/g, '-')}`),
-      );
     const used = new Set(usedCopies.map((source) => (source.startsWith('/') ? normalizePath(source) : source)));
     for (const place of places.filter((one) => writersOf(one).length > 0)) {
       const mayShare = used.has(place.source) && (await hasDatabaseFiles(place.path)) === false;
-      const writers = writersOf(place).filter((one) => !mayShare || isPredecessor(one));
-      const problem = `the container ${writers.join(', ')}, which is not of the cluster, writes to ${place.source}`;
-      if (writers.length > 0) throw new PhotonError('process_failed', problem, { next: howToStop(writers) });
+      refuseStart(service, { source: place.source, writers: writersOf(place), uses: mounts.map(({ use }) => use) }, mayShare);
     }
   }
 

@@ -9,6 +9,7 @@ import { saveCredentials } from './client-config.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { commonCa, type Member, readMember } from './members.ts';
+import { operatorLifetimeMs } from '#plan/certificates/lifetime.ts';
 import type { Store } from '#platform/ports.ts';
 import type { InstallContext } from '#install/context.ts';
 
@@ -116,8 +117,6 @@ async function administering(context: Reach, { storeCa, members, foreignCa }: Ad
     next: "Run the command once as a user with etcd's role root: --username NAME --password-file FILE, or --cert-file and --key-file",
   });
 }
-
-const operatorLifetimeMs = 365 * 86_400_000;
 
 /** Ensures that the operator's credentials work for at least another month. Returns the configuration file if it was written. */
 export async function renewOperatorCredentials(

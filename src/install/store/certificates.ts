@@ -9,6 +9,7 @@ import { readCertificates } from '#pki/x509/certificate.ts';
 import { issueStoreCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { isIssuing, signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
+import { memberLifetimeMs } from '#plan/certificates/lifetime.ts';
 import type { StoreClient } from '#plan/access/access-roles.ts';
 import type { StoreIdentity } from '#store/options.ts';
 
@@ -25,8 +26,6 @@ export interface Issued extends Required<StoreIdentity> {
 const yearMs = 365 * 86_400_000;
 /** For the certificate of this command: longer than any run. */
 const ownLifetimeMs = 3_600_000;
-/** Operators copy etcd's own certificate by hand, so it is valid as long as the CA. */
-const memberLifetimeMs = 10 * yearMs;
 
 export class StoreCa {
   readonly #generations: readonly Authorities[];

@@ -1,4 +1,4 @@
-// Fills in the defaults of a service: its health check, its rollouts, its replicas and its dependencies.
+// Fills in the defaults of a service: its health check, its rollouts, its replicas, its drain and its dependencies.
 import type * as t from '#model/core/generated.ts';
 import { claimedPortsOf, type PortsSpec } from '#model/network/ports.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
@@ -95,4 +95,9 @@ export function dependencyFieldOf({ after, run }: Dependent, name = ''): 'after'
 /** Returns the state that the controller requests for an instance. */
 export function desiredOf(instance: Pick<t.ServiceInstance, 'desired'>): NonNullable<t.ServiceInstance['desired']> {
   return instance.desired ?? 'running';
+}
+
+/** Returns how many seconds a draining instance may keep its connections. */
+export function drainSecondsOf(service: Pick<t.Service, 'drain_s'>): number {
+  return service.drain_s ?? 30;
 }

@@ -7,11 +7,6 @@ export function joinedNetworksOf({ networks, stack }: Pick<t.Service, 'networks'
   return stack === undefined ? [] : (networks ?? [`${stack}_default`]);
 }
 
-/** Returns how many seconds a draining instance may keep its connections. */
-export function drainSecondsOf(service: Pick<t.Service, 'drain_s'>): number {
-  return service.drain_s ?? 30;
-}
-
 export type ResolvedTraffic = Required<NonNullable<t.Service['traffic']>>;
 
 /** Returns the settings with which sidecars call a service. By default one attempt may take as long as the whole call. */

@@ -11,6 +11,7 @@ import { idOf } from '#ops/store/kinds.ts';
 import { checkExists, listKind, notFound, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
+import { defaultDelayS } from '#plan/explain/problems/alerts.ts';
 
 export interface NewAlertChannel {
   name: string;
@@ -34,7 +35,7 @@ export interface ListedAlertChannel extends Omit<AlertChannel, 'test_id' | 'url_
  * @role operator, changes, secret
  */
 export async function addAlertChannel(context: SecretsContext, input: NewAlertChannel): Promise<{ name: string; host: string }> {
-  const { delayS = 60, format, from, name, to = [] } = input;
+  const { delayS = defaultDelayS, format, from, name, to = [] } = input;
   const url = URL.parse(input.url);
   const schemes = format === 'email' ? ['smtp:', 'smtps:'] : ['https:', 'http:'];
   if (!url?.host || !schemes.includes(url.protocol))

@@ -1,4 +1,4 @@
-// The effective backup settings of a service. Pure.
+// The effective backup settings of a service, and the time limit of its hooks. Pure.
 // Guarantees: each field of the service replaces that of the cluster. Those of a stack are in the records of its services.
 import { dataVolumes, isMachineFile, slotSuffix } from '#model/volumes/mounts.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
@@ -114,3 +114,6 @@ export function copiesChangingFiles(service: Service, tables: SettingsTables): b
 export function whyReadOnly(meta: ClusterMeta | undefined): string | undefined {
   return meta?.restore?.is_drill ? 'this cluster is a drill, and only reads the backups of the original one' : undefined;
 }
+
+/** The time limit of each of the hooks `before` and `after`. */
+export const hookMs = 600_000;

@@ -8,6 +8,10 @@ const dayMs = 86_400 * secondMs;
 export const leafLifetimeMs = 90 * dayMs;
 /** Lifetime of a CA. */
 export const authorityLifetimeMs = 3652 * dayMs;
+/** Lifetime of an operator's certificate for the store. */
+export const operatorLifetimeMs = 365 * dayMs;
+/** Operators copy etcd's own certificate by hand, so it is valid as long as the CA. */
+export const memberLifetimeMs = 3650 * dayMs;
 /** How far notBefore is in the past, for peers whose clocks are slow. */
 export const backdateMs = 5 * 60 * secondMs;
 

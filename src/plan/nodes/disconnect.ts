@@ -4,7 +4,7 @@
 // does not restart; only this case depends on wall clocks. Services without a longer wait are not delayed.
 import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
-import { drainSecondsOf } from '#model/network/defaults.ts';
+import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { resolveRun, runOf } from '#model/apps/run.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';

@@ -1,4 +1,5 @@
-// Data that other programs have on a node: the question to its agent, the answer, and which containers write to the data. Pure.
+// Decides that no app starts on data to which a container outside of the cluster writes, and checks what agents report of such data. Pure.
+import { PhotonError } from '#model/core/errors.ts';
 import { isMachineFile } from '#model/volumes/mounts.ts';
 import { isObject } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -34,6 +35,17 @@ const systemPaths = [
 export function isSystemPath(source: string): boolean {
   const path = normalizePath(source);
   return source.startsWith('/') && (isMachineFile(path) || systemPaths.some((pattern) => pattern.test(path)));
+}
+
+/**
+ * Throws `process_failed` if running containers have the data mounted for writing. `mayShare`: the app has already run on it, and it has
+ * no database. A file server must not keep the app down then, so only the app's predecessor of Docker Compose counts.
+ */
+export function refuseStart(service: string, { source, uses, writers }: Omit<ForeignData, 'is_empty'>, mayShare: boolean): void {
+  const predecessors = uses.filter((use) => `-${service}`.endsWith(`-${use.service.toLowerCase().replaceAll(/[_.]+/g, '-')}`));
+  const blocking = writers.filter((one) => !mayShare || predecessors.some(({ container }) => container === one));
+  const problem = `the container ${blocking.join(', ')}, which is not of the cluster, writes to ${source}`;
+  if (blocking.length > 0) throw new PhotonError('process_failed', problem, { next: howToStop(blocking) });
 }
 
 /** Returns the advice for data to which these containers write. `docker compose down` would detach their anonymous volumes. */

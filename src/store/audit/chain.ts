@@ -19,7 +19,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { readSecretFile, writeNew } from '#pki/ca/authority.ts';
 import { generateKey, publicKeyInfo, readPrivateKey } from '#pki/x509/keys.ts';
-import { appendActs, formatSeq, isSigned, noRecord, signedText, writerIdOf } from '#plan/access/audit/chain.ts';
+import { appendActs, formatSeq, isSigned, maxAgeMs, maxRecords, noRecord, signedText, writerIdOf } from '#plan/access/audit/chain.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 import {
   bytesOf,
@@ -52,9 +52,6 @@ export interface AuditChainOptions extends ClusterStore {
   key: KeyObject;
 }
 
-/** Limits of age and number of one writer's records, as the store is shared. */
-const maxAgeMs = 400 * 86_400_000;
-const maxRecords = 100_000;
 const pruneEveryMs = 3_600_000;
 /** Records removed per transaction. */
 const pruneBatch = 60;

@@ -1,4 +1,4 @@
-// Builds, signs and verifies chains of audit records.
+// Builds, signs and verifies chains of audit records, and says how long they are kept.
 // Guarantees: without the writer's key, no record can be removed, changed or reordered unnoticed. Only an end that no other writer has
 // witnessed yet can be removed, together with the restoration of an older head.
 import { createHash, createPublicKey, verify } from 'node:crypto';
@@ -7,6 +7,10 @@ import type { AuditHead, AuditRecord } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
+
+/** Limits of age and number of one writer's records, as the store is shared. */
+export const maxAgeMs = 400 * 86_400_000;
+export const maxRecords = 100_000;
 
 /** Digest that the first record of a chain has as its previous one. */
 export const noRecord = '0'.repeat(64);

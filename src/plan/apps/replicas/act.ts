@@ -1,6 +1,6 @@
 // Step 3 for a managed service: acts on each of its slots, within the budget.
 // Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the opposite order.
-import { drainSecondsOf } from '#model/network/defaults.ts';
+import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/placement/node-usage.ts';

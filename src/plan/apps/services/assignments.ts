@@ -5,10 +5,10 @@
 // Ports that the instances of a service on a node share are allocated once and stay.
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import { healthOf, healthOfRevision } from '#model/apps/defaults.ts';
+import { drainSecondsOf, healthOf, healthOfRevision } from '#model/apps/defaults.ts';
 import { appAddrOf } from '#model/nodes/defaults.ts';
 import { calledProtocolOf, extraPortsOf, fixedPortsOf, type PortsSpec, type ResolvedExtraPort } from '#model/network/ports.ts';
-import { drainSecondsOf, meshModeOf } from '#model/network/defaults.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, InstancePort, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';

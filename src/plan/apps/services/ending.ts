@@ -1,7 +1,7 @@
 // Ends instances, always in the same way: the instance drains, its agent stops it and reports `gone`, then its records are deleted.
 // Guarantees: nothing ends in doubt. An instance is deleted if its agent reports `gone`, if no agent has it, or if its node is failed and
 // the store confirms that the node's agent is still absent. An instance with a broken assignment stays.
-import { drainSecondsOf } from '#model/network/defaults.ts';
+import { drainSecondsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';

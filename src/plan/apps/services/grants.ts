@@ -1,7 +1,7 @@
 // Keeps the instances of a service within its grant (ADR 13).
 // Guarantees: no instance with host access is placed without a grant that covers it, and one that loses its grant ends. An invalid grant
 // neither starts nor ends anything.
-import { drainSecondsOf } from '#model/network/defaults.ts';
+import { drainSecondsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Grant, Service } from '#model/core/generated.ts';
 import { type Explained, explain, explainReason } from '#model/explain/reasons.ts';

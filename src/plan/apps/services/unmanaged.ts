@@ -1,8 +1,8 @@
 // Services without a valid `run`: unmanaged ones, whose instances an operator registers; broken and ungranted ones, whose instances
 // stay as they are.
 // Guarantees: only the operator deletes an instance that no agent runs; a broken service ends no instance.
-import { replicasOf } from '#model/apps/defaults.ts';
-import { drainSecondsOf, meshModeOf } from '#model/network/defaults.ts';
+import { drainSecondsOf, replicasOf } from '#model/apps/defaults.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
 import { extraPortsOf } from '#model/network/ports.ts';
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { InstancePort, Service, ServiceInstance } from '#model/core/generated.ts';

@@ -1,4 +1,5 @@
 // One instance on a node, and its phase. Pure.
+import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
@@ -100,7 +101,7 @@ export function serves(work: LocalInstance): boolean {
  * missing record needs a minimum drain: if the whole store was emptied, the agent may notice that only later.
  */
 export function drainMs({ assignment, memory, origin }: LocalInstance): number {
-  const drainS = listens(assignment) || memory.listening || !assignment.app ? (assignment.drain_s ?? defaultDrainS) : 0;
+  const drainS = listens(assignment) || memory.listening || !assignment.app ? drainSecondsOf(assignment) : 0;
   return Math.max(1000 * drainS, origin === 'leaving' ? drainAtLeastMs : 0);
 }
 
@@ -122,5 +123,3 @@ export function drainEndsAt(work: LocalInstance): number | undefined {
   const { drainBeganAt } = work.memory;
   return drainBeganAt === undefined ? undefined : drainBeganAt + drainMs(work);
 }
-
-export const defaultDrainS = 30;

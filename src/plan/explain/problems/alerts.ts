@@ -31,6 +31,9 @@ export interface AlertInput {
   id: string;
 }
 
+/** How long a problem must last by default. */
+export const defaultDelayS = 60;
+
 /** The first three are limits of the schema. */
 const most = { open: 2000, listed: 20, text: 300, ofNode: 8, withServices: 1500 };
 

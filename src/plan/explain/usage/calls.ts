@@ -1,4 +1,4 @@
-// The calls that sidecars have passed to instances, and the error rates of revisions. Pure.
+// Decides which calls count as errors, and calculates the error rates of canaries and old instances from the counts of sidecars. Pure.
 // Guarantees: a node's figures count only for its own instances, and can't hide the rate of another instance. Unknown is not zero.
 import { count } from '#model/core/count.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
@@ -9,12 +9,25 @@ export const callWindowMs = 300_000;
 /** A call is a request; on a connection that the sidecar does not parse, it is the connection. */
 export interface CallCount {
   calls: number;
-  /** With a server error, or without a whole response. */
   failed: number;
 }
 
 export interface InstanceCalls extends CallCount {
   instance_id: string;
+}
+
+/** The statuses of gRPC that mean a fault of the server: unknown, deadline exceeded, unimplemented, internal, unavailable, data loss. */
+export const grpcFaults: ReadonlySet<string | undefined> = new Set(['2', '4', '12', '13', '14', '15']);
+
+/** Checks whether the app has failed a request. A caller that leaves, or that asks for something wrong, is no fault of the app. */
+export function countsAsError(
+  call:
+    | { end: 'answered'; status: number; isGrpcFault?: boolean }
+    | { end: 'unsent' | 'unanswered' }
+    | { end: 'cut'; by: 'client' | 'upstream' },
+): boolean {
+  if (call.end === 'answered') return call.status >= 500 || call.isGrpcFault === true;
+  return call.end !== 'cut' || call.by === 'upstream';
 }
 
 /** Parses the call counts from a sidecar or an agent, which may have sent anything. */

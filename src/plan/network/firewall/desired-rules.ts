@@ -1,16 +1,15 @@
 // Decides the rules of a node's firewall: who reaches which bridge and port, and the way of connections to virtual addresses. Pure.
-// Guarantees: the bridge of a service is internal while any of its instances here is, and reaches a cloud's metadata service only while all
-// of them ask for that, because a container can take the address of its neighbour.
+// Guarantees: the bridge of a service is internal while any of its instances here is, because a container can take the address of its neighbour.
 import { parseCalledName } from '#model/core/address.ts';
 import { isOnTrial } from '#model/network/trial.ts';
 import type { BridgeRule, ExtraPort, FirewallRules, HostService, NamedCaller, PortRule } from '#plan/core/node/firewall-rules.ts';
-import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodePort, portTableOf } from '#plan/network/ports/port-table.ts';
 import { ownUsersOf } from '#plan/network/ports/port-users.ts';
 import { needsMesh, networkOf } from '#plan/network/addresses/service-addresses.ts';
 import { meshProcessOf, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
+import { reachesMetadata } from './cloud-metadata.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
 
 /** Returns the virtual addresses that belong to this machine; undefined if another network here uses them. */
@@ -88,16 +87,6 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
     return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata }];
   });
   return rules.sort((a, b) => (a.bridge < b.bridge ? -1 : 1));
-}
-
-/** Checks whether a service's bridge may reach a cloud's metadata service, which gives the machine's credentials to every caller. */
-export function reachesMetadata(snapshot: NodeSnapshot, service: string): boolean {
-  const own = [...snapshot.assignments, ...snapshot.leaving].filter((one) => one.service === service);
-  if (own.length === 0 || !own.every(({ run }) => run?.cloud_metadata)) return false;
-  // The record of a running container may be invalid or lost.
-  return knownUnits(snapshot, networkDriverOf(snapshot)).every(
-    ({ labels, state }) => labels.service !== service || state !== 'running' || own.some(({ instance_id: id }) => id === labels.instance),
-  );
 }
 
 /** Returns the port at which the sidecar of a service accepts its calls by name; undefined if names are off. */

@@ -14,7 +14,8 @@ import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnaps
 import { cgroupNameOf, tableOf } from './table-names.ts';
 import { hostsAfter } from './hosts-file.ts';
 import { planDockerRule, localCallRulesOf } from './local-calls.ts';
-import { reachesMetadata, desiredRulesOf, networksOf, rangeOf } from './desired-rules.ts';
+import { desiredRulesOf, networksOf, rangeOf } from './desired-rules.ts';
+import { reachesMetadata } from './cloud-metadata.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { BridgeRule } from '#plan/core/node/firewall-rules.ts';

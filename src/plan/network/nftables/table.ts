@@ -2,10 +2,11 @@
 // Guarantees: the script replaces the whole table in one transaction and names no other one. It only refuses valid packets that concern
 // this agent's bridges and ports: rules of other programs, and of other agents on the machine, decide as before.
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
-import { metadataAddresses, numberOfAddress } from '#model/core/address.ts';
+import { numberOfAddress } from '#model/core/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-range.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, hostSourceRules, inCgroup } from './host-network.ts';
 import type { BridgeRule, ExtraPort, FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
+import { closedAddresses, openPorts } from '#plan/network/firewall/cloud-metadata.ts';
 import { localCallsScript } from './local-calls.ts';
 import { bothFamilies, chain, list, quoted, replacement, set } from './syntax.ts';
 
@@ -24,11 +25,8 @@ const strangerMark = '0x08000000';
 /** New TCP connections of one caller to the DNS server, in a second. */
 const dnsConnectionRate = 100;
 
-/** One condition for each family. Clouds use many link-local addresses, also for the machine's disks; with IPv6, neighbours need them. */
-export const toMetadata = [
-  `ip daddr { ${['169.254.0.0/16', ...metadataAddresses.ipv4].join(', ')} }`,
-  `ip6 daddr { ${['fe80::a9fe:a9fe', ...metadataAddresses.ipv6].join(', ')} }`,
-];
+/** One condition for each family. */
+export const toMetadata = [`ip daddr { ${closedAddresses.ipv4.join(', ')} }`, `ip6 daddr { ${closedAddresses.ipv6.join(', ')} }`];
 
 /** Renders the script that replaces the table with these rules. */
 export function tableScript(table: string, rules: FirewallRules): string {
@@ -247,13 +245,14 @@ function internalChains({ bridges, range }: FirewallRules): string[] {
   return internal.length === 0 ? [] : [chain('internal', 'filter hook forward priority -2', rules)];
 }
 
-/** Renders the chains that keep containers from a cloud's metadata service. DNS and NTP, served at the same addresses, stay open. */
+/** Renders the chains that keep containers from a cloud's metadata service. */
 function metadataChains({ bridges }: FirewallRules): string[] {
+  const toClosedPort = `meta l4proto { tcp, udp } th dport != { ${openPorts.join(', ')} }`;
   const rules = [
     'iifname != @bridges accept',
     ...bridges.flatMap(({ bridge, hasMetadata }) => (hasMetadata ? [`iifname ${quoted(bridge)} accept comment "metadata"`] : [])),
     // A rule of the machine may have translated the address, as for a proxy of that service.
-    ...toMetadata.map((to) => `meta l4proto { tcp, udp } th dport != { 53, 123 } ct direction original ct original ${to} reject`),
+    ...toMetadata.map((to) => `${toClosedPort} ct direction original ct original ${to} reject`),
   ];
   return ['forward', 'input'].map((hook) => chain(`metadata_${hook}`, `filter hook ${hook} priority -3`, rules));
 }

@@ -1,7 +1,7 @@
 // Timestamps in records: RFC 3339 in UTC, with milliseconds and `Z`.
 // Guarantees: `parseTimestamp(timestamp(ms))` is `ms`. Does not read the clock.
 
-const dayMs = 86_400_000;
+export const dayMs = 86_400_000;
 
 /** Formats milliseconds since 1970 as RFC 3339 text, for the years 0 to 9999. */
 export function timestamp(ms: number): string {

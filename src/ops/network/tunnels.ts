@@ -7,7 +7,7 @@ import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseIds } from '#ops/store/kinds.ts';
 import { checkExists, findRecords, idsOfFound, listKind, notFound, readOne, readRecord } from '#ops/store/read.ts';
-import { chooseInstance, isReady } from '#plan/network/tunnels/choice.ts';
+import { chooseInstance, isReady } from '#plan/network/tunnels/target.ts';
 import type { Agents } from '#ops/core/agents.ts';
 
 /** Where tunnels lead. */

@@ -1,8 +1,7 @@
 // Validity and renewal times of certificates. Pure: times are Unix milliseconds, `jitter` is a random number in [0, 1).
-import { parseTimestamp } from '#model/core/time.ts';
+import { dayMs, parseTimestamp } from '#model/core/time.ts';
 
 const secondMs = 1000;
-const dayMs = 86_400 * secondMs;
 
 /** Default lifetime of a leaf. */
 export const leafLifetimeMs = 90 * dayMs;

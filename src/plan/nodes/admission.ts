@@ -3,7 +3,7 @@
 // operator allows it; a machine whose node was deleted can't join with its old token; no request works twice.
 import { addressKindOf, isLoopback } from '#model/core/address.ts';
 import type { CertificateBinding, JoinToken, JoinUse, Labels, Node, WaitingMachine } from '#model/core/generated.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
 
 export type TokenState = 'open' | 'used' | 'expired' | 'revoked';
 
@@ -32,7 +32,6 @@ export function admissionOfToken(token: JoinToken, nowMs: number): Admission {
   return { state: tokenState(token, nowMs), nodeId, replace, used, roles, labels };
 }
 
-const dayMs = 24 * 3_600_000;
 /** How long an approval is valid. */
 const approvalMs = dayMs;
 

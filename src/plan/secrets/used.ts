@@ -1,6 +1,11 @@
-// Lists the secrets that a record uses. Pure.
+// Decides which secrets a record uses, and which records need a secret. Pure.
+// Guarantees: an invalid record needs every version of each secret that it may name.
 import type { Assignment, Service } from '#model/core/generated.ts';
-import { secretScopeOf, type SecretId } from '#model/secrets/secrets.ts';
+import { type SecretId, secretScopeOf } from '#model/secrets/secrets.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseKey } from '#model/core/keys.ts';
+import { withRunSpec } from '#model/apps/run-specs.ts';
 
 /** A secret that a record needs. Without a version, no instance can start. */
 export interface UsedSecret extends SecretId {
@@ -16,4 +21,72 @@ export function secretsOf({ run, stack }: Pick<Assignment | Service, 'run' | 'st
 export function routeSecretsOf({ routes = [], stack }: Pick<Service, 'routes' | 'stack'>): SecretId[] {
   const names = routes.flatMap((route) => [route.tls_secret ?? [], route.basic_auth ?? []].flat());
   return [...new Set(names)].map((name) => ({ scope: secretScopeOf(stack), name }));
+}
+
+/** The kinds that `usersIn` reads, in the order that it needs. A revision counts because a rollback can restore it. */
+export const userKinds = ['service', 'assignment', 'revision'] as const;
+
+export interface SecretUser {
+  /** Of the secret. */
+  name: string;
+  kind: (typeof userKinds)[number];
+  service: string;
+  /** Absent for a route, which follows the current version. */
+  version?: string | undefined;
+  /** The key of its record, if that is invalid. */
+  invalid?: string;
+}
+
+/** Returns the records that use these secrets of one scope. The instances of a deleted service only stop, and do not count. */
+export function usersIn(
+  clusterId: string,
+  stored: readonly Parameters<typeof parseEntry>[1][],
+  { names, scope }: { scope: string; names: readonly string[] },
+): SecretUser[] {
+  /** Undefined for an invalid service. */
+  const scopes = new Map<string, string | undefined>();
+  const isAsked = (id: SecretId): boolean => id.scope === scope && names.includes(id.name);
+  const placeOf = (ids: Record<string, string> | undefined): string => `${ids?.['node_id']}/${ids?.['service']}`;
+  const specs = stored.filter(({ key }) => parseKey(clusterId, key)?.kind === 'run-spec');
+  const specsAt = Map.groupBy(specs, ({ key }) => placeOf(parseKey(clusterId, key)?.ids));
+  const parsedSpecs = new Map<string, ParsedEntry | undefined>();
+  return stored.flatMap((kv): SecretUser[] => {
+    const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
+    const [kind, service = ''] = [userKinds.find((one) => one === found), ids?.['service'] ?? ids?.['name']];
+    if (!kind || (kind !== 'service' && !scopes.has(service))) return [];
+    const beside = (kind === 'assignment' && specsAt.get(placeOf(ids))) || [];
+    const isNamed = (name: string): boolean => [kv, ...beside].some(({ value }) => value.includes(`"${name}"`));
+    const possible = scopes.get(service) === scope ? names : names.filter(isNamed);
+    if (kind !== 'service' && possible.length === 0) return [];
+    for (const spec of beside) if (!parsedSpecs.has(spec.key)) parsedSpecs.set(spec.key, parseEntry(clusterId, spec));
+    const own = parseEntry(clusterId, kv);
+    const parsed = own && withRunSpec(clusterId, own, (key) => parsedSpecs.get(key));
+    if (kind === 'service') scopes.set(service, parsed?.ok ? secretScopeOf((parsed.entry.record as Service).stack) : undefined);
+    if (!parsed?.ok) return possible.map((name) => ({ name, kind, service, invalid: kv.key }));
+    const used: (SecretId & Pick<SecretUser, 'version'>)[] = [];
+    if (parsed.kind === 'service') used.push(...secretsOf(parsed.entry.record), ...routeSecretsOf(parsed.entry.record));
+    if (parsed.kind === 'assignment') used.push(...secretsOf(parsed.entry.record));
+    // A revision has no stack of its own.
+    if (parsed.kind === 'revision')
+      used.push(...secretsOf(parsed.entry.record.spec).map((one) => ({ ...one, scope: scopes.get(service) ?? scope })));
+    return used.filter(isAsked).map(({ name, version }) => ({ name, kind, service, version }));
+  });
+}
+
+/** Lists the consumers of a secret for a message. */
+export function describeUsers(users: readonly SecretUser[]): string {
+  return [...new Set(users.map(({ invalid, service }) => (invalid ? `the invalid record ${invalid}` : `service/${service}`)))].join(', ');
+}
+
+/** Checks whether deleted services of a stack leave data, whose passwords its secrets may be. `withVolume`: those with volume records. */
+export function keepsData(
+  stack: string,
+  { deleted, existing, withVolume }: { deleted: readonly Service[]; existing: readonly string[]; withVolume: readonly string[] },
+): boolean {
+  // A volume record names no stack, and a network volume has no record.
+  const isOwn = (service: string): boolean => service.startsWith(`${stack}-`) || deleted.some(({ name }) => name === service);
+  return (
+    withVolume.some((service) => isOwn(service) && !existing.includes(service)) ||
+    deleted.some(({ run }) => run?.volumes?.some((volume) => !volume.read_only))
+  );
 }

@@ -21,7 +21,7 @@ import {
 import { timestamp } from '#model/core/time.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 import { blocksOf, type SecretSpace, spaceRefusal } from '#plan/secrets/space.ts';
-import { describeUsers } from '#plan/secrets/users.ts';
+import { describeUsers } from '#plan/secrets/used.ts';
 import { keptVersions, nextVersions } from '#plan/secrets/versions.ts';
 import type { Clock, ClusterStore, Guard, KeyValue } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';

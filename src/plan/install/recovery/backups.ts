@@ -5,11 +5,10 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-const dayMs = 86_400_000;
 /** A backup that is due may wait for the next check, or for a controller that restarts. */
 const oldMs = dayMs + 2 * 3_600_000;
 

@@ -9,7 +9,7 @@ import { sameJson } from '#model/core/json.ts';
 import { sentenceOf, reasonOf } from '#model/explain/reasons.ts';
 import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
 import { shellWord } from '#model/core/shell-word.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { dayMs, parseTimestamp } from '#model/core/time.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { networkDataOf } from '#plan/backups/settings.ts';
 import { dataOf } from '#plan/backups/subject.ts';
@@ -253,8 +253,6 @@ export interface Rerun {
   mode?: 'drill' | 'loss' | undefined;
   isLossRecorded: boolean;
 }
-
-const dayMs = 86_400_000;
 
 /** Returns why a run is no continuation of the restore that has created the store. */
 export function whyNotContinued(context: PlanContext, nodeId: string, { backupAt, isLossRecorded, mode }: Rerun): string | undefined {

@@ -7,7 +7,7 @@ import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
 import { isInServiceRange, type ServiceRange } from '#model/network/service-range.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { dayMs, parseTimestamp } from '#model/core/time.ts';
 
 type AddressEntry = Entry<ServiceAddress>;
 
@@ -42,8 +42,6 @@ export interface AddressDecisions {
   /** Names that get no address, and why: the range is full, or an unreadable record may have their address. */
   unaddressed: Map<string, 'full' | 'unreadable'>;
 }
-
-const dayMs = 86_400_000;
 
 /** Decides which address records to create, release, renew and delete. */
 export function decideAddresses(facts: AddressFacts): AddressDecisions {

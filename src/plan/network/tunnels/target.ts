@@ -1,7 +1,8 @@
-// Finds where a person's tunnel reaches an app. Pure.
+// Chooses the instance for a new connection of a user's tunnel, and finds where the tunnel reaches its app. Pure.
 // Guarantees: the address belongs to the instance. On loopback, so does the port.
 import { appEndpoint, extraEndpoint, type ReachedApp } from '#plan/network/addresses/container-addresses.ts';
 import { listens } from '#plan/core/node/local-instance.ts';
+import type { ServiceInstance } from '#model/core/generated.ts';
 
 /** The address that the agent connects to. */
 export interface TunnelTarget {
@@ -34,4 +35,28 @@ export function tunnelTarget(work: ReachedApp, port: number | undefined, listene
 export interface Listener {
   address: string;
   port: number;
+}
+
+/** Ids of instances, by how earlier connections ended. */
+export interface ConnectionHistory {
+  /** The last one that worked. */
+  worked?: string;
+  failed: ReadonlySet<string>;
+}
+
+export type Candidate = Pick<ServiceInstance, 'instance_id' | 'state' | 'desired'>;
+
+/** Checks whether an instance may get a new connection: not during a drain, which would close it soon. */
+export function isReady({ desired = 'running', state }: Candidate): boolean {
+  return state === 'ready' && desired === 'running';
+}
+
+/** Chooses an instance that is not yet `tried` for this connection: first the one that worked last, and failed ones last. */
+export function chooseInstance<C extends Candidate>(
+  candidates: readonly C[],
+  { failed, worked }: ConnectionHistory,
+  tried: ReadonlySet<string>,
+): C | undefined {
+  const rank = ({ instance_id: id }: C): number => (failed.has(id) ? 2 : id === worked ? 0 : 1);
+  return candidates.filter(({ instance_id: id }) => !tried.has(id)).sort((one, other) => rank(one) - rank(other))[0];
 }

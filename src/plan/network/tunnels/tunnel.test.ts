@@ -3,8 +3,7 @@ import { describe, it } from 'node:test';
 import type { Run } from '#model/core/generated.ts';
 import { assignment, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { Unit } from '#plan/core/unit.ts';
-import { type Candidate, chooseInstance, isReady } from './choice.ts';
-import { tunnelTarget } from './target.ts';
+import { type Candidate, chooseInstance, isReady, tunnelTarget } from './target.ts';
 
 describe('the instance for a new connection', () => {
   const ready = (id: string): Candidate => ({ instance_id: id, state: 'ready' });

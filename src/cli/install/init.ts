@@ -15,7 +15,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { timestamp } from '#model/core/time.ts';
 import { exposedEndpoint, exposure } from '#plan/store/store-tls.ts';
-import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
+import { commitWrite } from '#ops/store/audited-commit.ts';
 import { writeFirstCa } from '#ops/certificates/ca.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { type CaOptions, type Generation, nextGeneration, recordFirstKeys } from '#cli/certificates/ca-generation.ts';
@@ -132,7 +132,7 @@ async function writeRecords(context: DirectContext, options: InitOptions, record
     await recordFirstKeys(context, options, generation, (facts) => writeFirstCa(context, facts, [write]));
     return generation;
   }
-  await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]);
+  await commitWrite(context, write);
   return undefined;
 }
 

@@ -16,7 +16,7 @@ import { Credentials, type CredentialsOptions, deletionOf } from '#store/access/
 import { saveCredentials } from '#install/store/client-config.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
 import type { DirectContext } from '#cli/core/context.ts';
-import { listKind } from '#ops/store/read.ts';
+import { readEntries } from '#ops/store/read.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { asAdministrator } from '#install/store/admin.ts';
@@ -95,8 +95,7 @@ async function listings(context: DirectContext, { role, user }: StorePerson, iss
 }
 
 async function certificatesOf(context: DirectContext, user: string): Promise<Entry<ClientCertificate>[]> {
-  const found = await listKind(context, 'client-certificate');
-  return found.flatMap((one) => (one.ok && one.kind === 'client-certificate' && one.entry.record.user === user ? [one.entry] : []));
+  return (await readEntries(context, 'client-certificate')).filter(({ record }) => record.user === user);
 }
 
 /** Deletes the person's sessions, links and passkeys with more roles: a certificate without a record would not end them. */

@@ -11,7 +11,7 @@ import { suspensionOf } from '#plan/store/suspension.ts';
 import type { StoreUserStep } from '#plan/access/user-changes.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
 import type { DirectContext } from '#cli/core/context.ts';
-import { idsOfFound, listKind } from '#ops/store/read.ts';
+import { listKind } from '#ops/store/read.ts';
 import { printResult } from '#cli/output/result.ts';
 import { type Administrator, asAdministrator, renewOperatorCredentials } from '#install/store/admin.ts';
 import type { CaSource } from '#install/store/certificates.ts';
@@ -19,6 +19,7 @@ import { type Checked, checkRights } from './verify-access.ts';
 import { flagsFor, tlsProblems, writeMemberFiles } from '#install/store/members.ts';
 import { count } from '#model/core/count.ts';
 import type { InstallContext } from '#install/context.ts';
+import { keyIdsOf } from '#plan/core/entries.ts';
 
 export interface SecureOptions {
   ca: CaSource;
@@ -95,7 +96,7 @@ type Full = Required<Administrator>;
 async function nodesOf(context: InstallContext): Promise<NodeClient[]> {
   return (await listKind(context, 'node')).map((found) => ({
     kind: 'node',
-    name: idsOfFound(found)[0] ?? '',
+    name: keyIdsOf(found)[0] ?? '',
     isSuspended: found.ok && found.kind === 'node' && suspensionOf(found.entry.record) !== undefined,
   }));
 }

@@ -1,10 +1,10 @@
 // cluster backup and cluster recovery-key. Both need the CA directory: they use the given one, or that of a controller, as root.
 // Guarantees: the recovery key is only printed. Controllers get what `BackupKeys` has, as input.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Controller, Node } from '#model/core/generated.ts';
+import type { Node } from '#model/core/generated.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { readValid } from '#ops/store/change.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { MasterKeyFiles } from '#pki/ca/master-keys.ts';
 import { backupKeysText } from '#pki/ca/recovery-file.ts';
 import { backupName } from '#plan/install/recovery/backups.ts';
@@ -56,7 +56,7 @@ async function writeAndSend(context: InstallContext, file: string, ca: CaSource,
 
 /** Returns the nodes with a running controller, that of this machine first. Throws `not_found` if there is none. */
 async function controllerNodes(context: InstallContext): Promise<[Node, ...Node[]]> {
-  const apis = (await listKind(context, 'controller')).flatMap((found) => (entryOf(found)?.record as Controller | undefined)?.api ?? []);
+  const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
   const nodes: Node[] = [];
   for (const node of await verifiedNodes(context))
     if (apis.some((api) => new URL(api).hostname === node.ip)) nodes[(await isOwnAddress(node.ip)) ? 'unshift' : 'push'](node);

@@ -3,7 +3,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import { unitPrograms } from '#model/install/installation.ts';
 import { timestamp } from '#model/core/time.ts';
-import { listKind, readRecords } from '#ops/store/read.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
 import { loadAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles, writeMasterKey } from '#pki/ca/master-keys.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
@@ -21,7 +21,6 @@ import type { InstallContext } from '#install/context.ts';
 import { type BackupHead, writeBackupFile } from './backup-file.ts';
 import { networkInterfaces } from 'node:os';
 import { isInRange, wireguardRangeOf } from '#model/network/wireguard.ts';
-import { validRecordsOf } from '#plan/core/entries.ts';
 import { firstAddressOf } from '#plan/network/wireguard/addresses.ts';
 import type { ClusterSection } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -91,8 +90,7 @@ export async function writeBackup(admin: Admin, ca: CaSource, file: string): Pro
 
 /** Returns where this machine and the nodes are in the WireGuard mesh; undefined without one. */
 async function placeOfWriter(admin: Admin): Promise<BackupHead['wireguard']> {
-  const [meta] = validRecordsOf(await listKind(admin, 'cluster'), 'cluster');
-  const range = wireguardRangeOf(meta);
+  const range = wireguardRangeOf(await readRecord(admin, 'cluster', []));
   if (range === undefined) return undefined;
   const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
   const nodes = (await readRecords(admin, 'node')).flatMap(({ ip, machine_id: id }) => (id ? [[id, ip] as const] : []));

@@ -37,8 +37,8 @@ export interface InvalidRecord {
   service?: RecordByKind['service'];
 }
 
-type EntryOf<K extends Kind> = K extends Kind ? { ok: true; kind: K; ids: Record<string, string>; entry: Entry<RecordByKind[K]> } : never;
-export type ParsedEntry = EntryOf<Kind> | { ok: false; invalid: InvalidRecord };
+type ValidEntry<K extends Kind> = { [P in K]: { ok: true; kind: P; ids: Record<string, string>; entry: Entry<RecordByKind[P]> } }[K];
+export type ParsedEntry<K extends Kind = Kind> = ValidEntry<K> | { ok: false; invalid: InvalidRecord };
 
 /** Returns the ids in a record, in the order of its key. Throws if the record does not contain all of them. */
 export function idsOf(kind: Kind, record: AnyRecord): string[] {

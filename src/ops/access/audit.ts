@@ -8,7 +8,8 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { type Fault, isWitnessRecord, type StoredChain, verifyChain, witnessedDigests } from '#plan/access/audit/chain.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkExists, entryOf, type Found, listKind, printable } from '#ops/store/read.ts';
+import { checkExists, type Found, listKind, printable } from '#ops/store/read.ts';
+import { recordIn } from '#plan/core/entries.ts';
 
 /** `actor` and `subject` match a whole name, or whole segments of one. */
 export interface AuditFilter {
@@ -32,9 +33,9 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
     throw new PhotonError('invalid_argument', `${limit} is not a valid limit`, { expected: 'a whole number from 1' });
   const sinceMs = since === undefined ? undefined : parseTime(since, context.clock.now());
   const any = [since, actor, subject, action].every((requested) => requested === undefined);
-  const atMs = (found: Found): number => parseTimestamp(recordOf(found)?.at ?? '') ?? Number.NEGATIVE_INFINITY;
-  const matches = (found: Found): boolean => {
-    const record = recordOf(found);
+  const atMs = (found: Found<'audit-record'>): number => parseTimestamp(recordIn(found)?.at ?? '') ?? Number.NEGATIVE_INFINITY;
+  const matches = (found: Found<'audit-record'>): boolean => {
+    const record = recordIn(found);
     if (!record) return any;
     if (sinceMs !== undefined && atMs(found) < sinceMs) return false;
     // Records in which chains confirm each other are hidden, unless the operator asks for this action.
@@ -60,10 +61,6 @@ export function parseTime(text: string, nowMs: number, where = '--since'): numbe
       cause,
     });
   }
-}
-
-function recordOf(found: Found): AuditRecord | undefined {
-  return entryOf(found)?.record as AuditRecord | undefined;
 }
 
 /** Whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`, but not `node/node-10`. */
@@ -125,8 +122,9 @@ export async function verifyAudit(context: OpContext): Promise<AuditVerification
 async function readChains({ store, clusterId }: OpContext): Promise<StoredChain[]> {
   const heads = await store.list(prefixOf(clusterId, 'audit-head'));
   const { kvs } = await store.list(prefixOf(clusterId, 'audit-record'), { revision: heads.revision });
-  const chains = new Map<string, { head: AuditHead | undefined; records: { seq: number; text: string }[] }>();
-  const chainOf = (writer: string): { head: AuditHead | undefined; records: { seq: number; text: string }[] } => {
+  type Chain = { head: AuditHead | undefined; records: { seq: number; text: string }[] };
+  const chains = new Map<string, Chain>();
+  const chainOf = (writer: string): Chain => {
     const chain = chains.get(writer) ?? { head: undefined, records: [] };
     chains.set(writer, chain);
     return chain;

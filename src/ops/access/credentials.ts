@@ -6,7 +6,7 @@ import type { PersonRole, RoleBinding } from '#plan/access/person.ts';
 import { credentialRules, type CredentialType, describeRoles, type Holder, manages, tokenRefusal } from '#plan/access/credentials.ts';
 import type { Credentials } from '#store/access/credentials.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { readOne } from '#ops/store/read.ts';
+import { readRecord } from '#ops/store/read.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import { listHostCertificates } from '#ops/ingress/tls.ts';
 
@@ -116,8 +116,7 @@ export async function createLoginLink(context: CredentialsContext): Promise<{ ur
 
 /** Returns the dashboard's host name, once a node has its certificate. */
 async function publicUrlOf(context: OpContext): Promise<string | undefined> {
-  const found = await readOne(context, 'cluster', []);
-  const host = found?.ok && found.kind === 'cluster' ? found.entry.record.dashboard_host : undefined;
+  const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
   if (host === undefined) return undefined;
   return (await listHostCertificates(context)).some((one) => one.host === host && one.state === 'valid') ? `https://${host}` : undefined;
 }

@@ -5,6 +5,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { parseIds } from '#ops/store/kinds.ts';
 import { findRecords } from '#ops/store/read.ts';
 import { type ChannelsContext, type PlacedInstance, withAgents } from '#ops/core/agents.ts';
+import { recordsIn } from '#plan/core/entries.ts';
 
 /**
  * Returns the instance for a terminal. `subject`: an instance, or a service with a single one. Throws `not_found`, and `invalid_argument`
@@ -13,7 +14,7 @@ import { type ChannelsContext, type PlacedInstance, withAgents } from '#ops/core
  */
 export async function findDebugInstance(context: OpContext, { subject }: { subject: string }): Promise<PlacedInstance> {
   const { found } = await findRecords(context, 'instance', parseIds('instance', subject));
-  const records = found.flatMap((one) => (one.ok && one.kind === 'instance' ? [one.entry.record] : []));
+  const records = recordsIn(found);
   const [first] = records;
   if (first && records.length === 1) return { service: first.service, instance_id: first.instance_id, node_id: first.node_id };
   throw new PhotonError('invalid_argument', `${subject} has ${records.length} instances`, {
@@ -31,8 +32,7 @@ export async function findRunningInstances(
   { index, subject }: { subject: string; index?: number | undefined },
 ): Promise<[PlacedInstance, ...PlacedInstance[]]> {
   const { found, one: isInstance } = await findRecords(context, 'instance', parseIds('instance', subject));
-  const [first, ...others] = found
-    .flatMap((one) => (one.ok && one.kind === 'instance' ? [one.entry.record] : []))
+  const [first, ...others] = recordsIn(found)
     .filter((record) => (isInstance || desiredOf(record) === 'running') && (index === undefined || record.slot === index - 1))
     .sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0) || Number(b.state === 'ready') - Number(a.state === 'ready'))
     .map(({ instance_id, node_id, service }) => ({ service, instance_id, node_id }));

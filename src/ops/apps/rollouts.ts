@@ -3,7 +3,6 @@
 import { healthOfRevision, updateSettingsOf } from '#model/apps/defaults.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
-import type { Entry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
@@ -19,7 +18,7 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { writeWithGrant } from '#ops/write/with-grant.ts';
 import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { type Difference, differences } from '#ops/store/differences.ts';
-import { entryOf, listKind, readRecord, readRecords } from '#ops/store/read.ts';
+import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { obstaclesOf } from '#plan/apps/rollouts/progress.ts';
 
@@ -40,16 +39,11 @@ async function changeService(
   change: (service: Service) => Service,
   write?: UpdateOptions['write'],
 ): Promise<Changed> {
-  return changeRecord(
-    context,
-    'service',
-    [name],
-    (service) => {
-      checkRollsOut(service);
-      return change(service);
-    },
-    write,
-  );
+  const checked = (service: Service): Service => {
+    checkRollsOut(service);
+    return change(service);
+  };
+  return changeRecord(context, 'service', [name], checked, write);
 }
 
 /** Throws `GrantNeeded` if the rollout would start nothing. */
@@ -91,8 +85,7 @@ export async function resumeRollout(context: OpContext, { service: name }: OfSer
 export async function promoteRollout(context: OpContext, input: OfService & { revision?: string | undefined }): Promise<Changed> {
   const { service: name } = input;
   await checkMayStart(context, name);
-  const [revisions, status] = await Promise.all([revisionsOf(context, name), readRecord(context, 'service-status', [name])]);
-  const records = revisions.map(({ record }) => record);
+  const [records, status] = await readRollout(context, name);
   const { canary, revision: running } = status?.rollout ?? {};
   const { revision = running } = input;
   const refusal = (problem: string): PhotonError =>
@@ -145,10 +138,15 @@ export async function restartService(
   );
 }
 
-async function revisionsOf(context: OpContext, name: string): Promise<Entry<ServiceRevision>[]> {
-  const found = await listKind(context, 'revision', [name]);
-  const entries = found.flatMap((one) => (entryOf(one) as Entry<ServiceRevision> | undefined) ?? []);
-  return entries.sort((a, b) => (b.record.number ?? 0) - (a.record.number ?? 0) || b.createRevision - a.createRevision);
+/** Reads the revisions of a service, newest first. */
+async function revisionsOf(context: OpContext, name: string): Promise<ServiceRevision[]> {
+  const entries = await readEntries(context, 'revision', [name]);
+  entries.sort((a, b) => (b.record.number ?? 0) - (a.record.number ?? 0) || b.createRevision - a.createRevision);
+  return entries.map(({ record }) => record);
+}
+
+function readRollout(context: OpContext, name: string): Promise<[ServiceRevision[], ServiceStatus | undefined]> {
+  return Promise.all([revisionsOf(context, name), readRecord(context, 'service-status', [name])]);
 }
 
 /** A shorter prefix could match a revision's id by accident. */
@@ -220,8 +218,7 @@ export interface Undone extends Changed {
  */
 export async function undoRollout(context: OpContext, input: OfService & Consent & { toRevision?: string | undefined }): Promise<Undone> {
   const { service: name, toRevision } = input;
-  const [revisions, status] = await Promise.all([revisionsOf(context, name), readRecord(context, 'service-status', [name])]);
-  const records = revisions.map(({ record }) => record);
+  const [records, status] = await readRollout(context, name);
   const { record: stored } = await readValid(context, 'service', [name]);
   const versionsOf = await readVersions(
     context,
@@ -256,11 +253,7 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
 
 /** Returns the revision of new instances: the requested one, or the previous one if the requested one failed or awaits its promotion. */
 export async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
-  const [revisions, status] = await Promise.all([
-    revisionsOf(context, service.name),
-    readRecord(context, 'service-status', [service.name]),
-  ]);
-  const records = revisions.map(({ record }) => record);
+  const [records, status] = await readRollout(context, service.name);
   const requested = requestedRevision(service, records, status);
   if (records.some(({ followed, revision }) => revision === requested && followed?.has_data)) return requested;
   const { rollout } = status ?? {};
@@ -277,7 +270,7 @@ export async function rolloutHistory(
   const { record: service } = await readValid(context, 'service', [name]);
   checkRollsOut(service);
   const current = await currentRevision(context, service);
-  return (await revisionsOf(context, name)).map(({ record }) => ({ ...record, current: record.revision === current }));
+  return (await revisionsOf(context, name)).map((record) => ({ ...record, current: record.revision === current }));
 }
 
 /** A revision with its differences instead of its spec. */

@@ -6,9 +6,9 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { BackupStorage } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { readValid, validated, writeNamed } from '#ops/store/change.ts';
+import { deleteWithSecret, readValid, validated, writeNamed } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { checkExists, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { checkExists, readRecord } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { minRetentionDaysOf } from '#plan/backups/keep.ts';
@@ -59,8 +59,7 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
   });
   await checkExists(context);
   const { exclude: excluded = [] } = (await readValid(context, 'cluster', [])).record.backup ?? {};
-  const before = await readOne(context, 'backup-target', [name]);
-  const previous = before?.ok && before.kind === 'backup-target' ? before.entry.record : record;
+  const previous = (await readRecord(context, 'backup-target', [name])) ?? record;
   if (!input.force && previous.storage.location !== storage.location) await refuseToLeaveBackups(context, name, previous.storage);
   await withSecrets(context, (secrets) => secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }));
   await writeNamed(context, 'backup-target', name, encodeRecord({ ...previous, ...record, created_at: previous.created_at }));
@@ -118,9 +117,6 @@ export async function removeBackupTarget(context: SecretsContext, input: { name:
         next: 'The files stay, but a restore needs the target. To remove it anyway, use --force',
       },
     );
-  const secret = targetSecret(name);
-  const existed = await writeNamed(context, 'backup-target', name);
-  if (await readOne(context, 'secret', [secret.scope, secret.name])) await withSecrets(context, (secrets) => secrets.delete(secret));
-  else if (!existed) throw notFound(context, 'backup-target', [name], await listKind(context, 'backup-target'));
+  await deleteWithSecret(context, 'backup-target', name, targetSecret(name));
   return { name };
 }

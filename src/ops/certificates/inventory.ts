@@ -1,20 +1,20 @@
 // Lists the certificates in the cluster's records, and finds them by holder or fingerprint.
 import { PhotonError } from '#model/core/errors.ts';
-import type { CertificateAuthorities } from '#model/core/generated.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { certificateInventory, type CertificateRecords, type InventoryEntry } from '#plan/certificates/inventory.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkExists, entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { checkExists, listKind, readOne } from '#ops/store/read.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { isIssuing } from '#plan/certificates/ca-record.ts';
 import { stream, type WarningEvent } from '#ops/core/stream.ts';
+import { recordIn } from '#plan/core/entries.ts';
 
 /** Reads all certificate records. Skips invalid ones, with a warning. */
 export async function readCertificateRecords(context: OpContext, emit: (event: WarningEvent) => void): Promise<CertificateRecords> {
   const all = async <K extends Kind>(kind: K): Promise<RecordByKind[K][]> =>
     (await listKind(context, kind)).flatMap((found) => {
-      if (found.ok) return [found.entry.record as RecordByKind[K]];
+      if (found.ok) return [found.entry.record];
       emit({ type: 'warning', message: `skipped an invalid record, so its certificates are missing here: ${found.invalid.key}` });
       return [];
     });
@@ -24,7 +24,7 @@ export async function readCertificateRecords(context: OpContext, emit: (event: W
     all('revoked-certificate'),
     readOne(context, 'ca', []),
   ]);
-  return { nodes, issued, revoked, authorities: ca && (entryOf(ca)?.record as CertificateAuthorities | undefined) };
+  return { nodes, issued, revoked, authorities: recordIn(ca) };
 }
 
 const fingerprintForm = /^(?:sha256:)?([0-9a-f]{8,64})$/i;

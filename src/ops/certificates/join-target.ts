@@ -1,14 +1,15 @@
 // Shared by the operations that let machines join: options for the new node, the state of its id, and the controllers to join.
 import { PhotonError } from '#model/core/errors.ts';
-import type { CertificateBinding, JoinToken, Labels } from '#model/core/generated.ts';
+import type { JoinToken, Labels } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { refuseNodeFlags } from '#plan/install/flags.ts';
 import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
 import { isCertified, type ClaimedNode } from '#plan/nodes/admission.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { hostsOfUrls, peersIn } from '#plan/network/wireguard/addresses.ts';
+import { recordIn } from '#plan/core/entries.ts';
 
 /** Options for the node that a machine becomes. */
 export interface NewNodeOptions {
@@ -40,7 +41,7 @@ export async function readClaimedNode(context: OpContext, nodeId: string): Promi
     readOne(context, 'node-certificate', [nodeId]),
   ]);
   const claimed = { declared: node.kv !== undefined, alive: liveness.kv !== undefined };
-  const held = binding && (entryOf(binding)?.record as CertificateBinding | undefined);
+  const held = recordIn(binding);
   if (!held) return { ...claimed, certified: isCertified(binding && 'broken', false, clock.now()) };
   const revocation = await readRecord(context, 'revoked-certificate', [held.fingerprint_sha256]);
   const refused = revocation !== undefined && isRefused(revocation, clock.now());

@@ -5,17 +5,18 @@ import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { Write } from '#store/commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, readOne } from '#ops/store/read.ts';
+import { readOne } from '#ops/store/read.ts';
+import { recordIn, modRevisionOf } from '#plan/core/entries.ts';
 
 /** Skips certificates with an existing revocation that is at least as early and as strict. */
 export async function revocationWrites(context: OpContext, revoked: readonly RevokedCertificate[]): Promise<Write[]> {
   const writes = await Promise.all(
     revoked.map(async (record): Promise<Write[]> => {
       const found = await readOne(context, 'revoked-certificate', [record.fingerprint_sha256]);
-      const existing = found && (entryOf(found)?.record as RevokedCertificate | undefined);
+      const existing = recordIn(found);
       const since = parseTimestamp(existing?.revoked_at ?? '') ?? Number.POSITIVE_INFINITY;
       if (since <= (parseTimestamp(record.revoked_at) ?? 0) && (existing?.reissue === false || record.reissue !== false)) return [];
-      const expect = found ? (found.ok ? found.entry.modRevision : found.invalid.modRevision) : 0;
+      const expect = modRevisionOf(found);
       return [{ key: keyOf(context.clusterId, 'revoked-certificate', record.fingerprint_sha256), value: encodeRecord(record), expect }];
     }),
   );

@@ -1,4 +1,5 @@
 // The port through which operations reach the agents of nodes. `src/api/cluster-agents.ts` is its real implementation.
+import PQueue from 'p-queue';
 import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
 import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
@@ -11,6 +12,7 @@ import type { History } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
+import { PhotonError, asPhotonError } from '#model/core/errors.ts';
 
 /** An instance, and the node whose agent is asked about it. */
 export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
@@ -105,6 +107,23 @@ export async function withTimeLimit<R>(
   } finally {
     timer.cancel();
   }
+}
+
+/** Asks each node within `limitMs`, `atOnce` of them at a time. Returns the answers and the errors by node, in the order of their arrival. */
+export async function askEachNode<T>(
+  context: OpContext,
+  nodes: readonly string[],
+  { atOnce = Infinity, limitMs }: { atOnce?: number; limitMs: number },
+  ask: (nodeId: string, signal: AbortSignal) => Promise<T>,
+): Promise<{ answers: Map<string, T>; errors: Map<string, PhotonError> }> {
+  const [answers, errors] = [new Map<string, T>(), new Map<string, PhotonError>()];
+  const askOne = (id: string) => (): Promise<unknown> =>
+    withTimeLimit(context, limitMs, (signal) => ask(id, signal)).then(
+      (answer) => answers.set(id, answer),
+      (thrown: unknown) => errors.set(id, asPhotonError(thrown)),
+    );
+  await new PQueue({ concurrency: atOnce }).addAll(nodes.map(askOne));
+  return { answers, errors };
 }
 
 /** Resolves when the signal fires, or at once if it has. */

@@ -4,15 +4,16 @@ import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
+import { commitWrite } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { changeRecord, validated } from '#ops/store/change.ts';
-import { entryOf, readOne } from '#ops/store/read.ts';
-import { validIn } from '#ops/store/mirrored-records.ts';
+import { readOne } from '#ops/store/read.ts';
+import { mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { type Row, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
 import { explainChange } from '#plan/databases/change.ts';
 import { readServer } from './servers.ts';
+import { recordIn, modRevisionOf } from '#plan/core/entries.ts';
 
 /** A change that the controller carries out. */
 export interface RequestedChange {
@@ -31,12 +32,12 @@ export interface LastChange {
 /** Reads the last change of a server. Throws `conflict` if it is open, unless `isSame` holds for it. */
 export async function readLastChange(context: OpContext, server: string, isSame: (open: DatabaseChange) => boolean): Promise<LastChange> {
   const found = await readOne(context, 'database-change', [server]);
-  const change = found && (entryOf(found)?.record as DatabaseChange | undefined);
+  const change = recordIn(found);
   if (change && change.outcome === undefined && (change.cancelled || !isSame(change)))
     throw new PhotonError('conflict', `${explainChange(change).message}; nothing was written`, {
       next: `Wait for its end, or cancel it: photoncloud-ctl db cancel ${server}`,
     });
-  return { change, modRevision: found ? (found.ok ? found.entry : found.invalid).modRevision : 0 };
+  return { change, modRevision: modRevisionOf(found) };
 }
 
 /** Writes the record of a change in place of the last one. Throws `conflict` if that has changed. */
@@ -49,7 +50,7 @@ export async function requestChange(
   const since = timestamp(context.clock.now());
   const record = validated('database-change', { service: name, ...(stack !== undefined && { stack }), ...request, since });
   const write = { key: keyOf(context.clusterId, 'database-change', name), expect: modRevision, value: encodeRecord(record) };
-  await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]);
+  await commitWrite(context, write);
   return { request_id: record.request_id, under_way: false };
 }
 
@@ -68,7 +69,7 @@ export async function* waitDatabaseChange(
   const key = keyOf(clusterId, 'database-change', server);
   const last: { change?: DatabaseChange } = {};
   const evaluate: Row['evaluate'] = (mirror) => {
-    const change = validIn(clusterId, 'database-change', mirror.get(key))[0]?.record;
+    const change = mirroredEntry(clusterId, mirror, 'database-change', server)?.record;
     if (change?.request_id !== id) return { state: 'failed', text: 'the record of its change was deleted or replaced' };
     last.change = change;
     const { message = 'waiting for a controller', outcome, problem = 'done' } = change;

@@ -3,12 +3,12 @@
 // Needs a controller only if a secret is missing.
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
-import { type SecretContent, type SecretId, secretKey, secretTitle } from '#model/secrets/secrets.ts';
+import { type SecretContent, secretKey, secretTitle } from '#model/secrets/secrets.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { ensureRun } from '#ops/jobs/runs.ts';
-import { checkChange, readValid } from '#ops/store/change.ts';
-import { readOne, readRecords } from '#ops/store/read.ts';
+import { checkChange, hasSecret, readValid } from '#ops/store/change.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { hasRole } from '#plan/access/person.ts';
@@ -39,10 +39,6 @@ export interface Provision {
   contents: SecretContent[];
   /** Writes and runs the jobs on servers that only allow the app's stack. The user cannot see them. Throws as `writeSecrets`. */
   writeShared: () => Promise<void>;
-}
-
-export async function hasSecret(context: OpContext, { name, scope }: SecretId): Promise<boolean> {
-  return (await readOne(context, 'secret', [scope, name])) !== undefined;
 }
 
 export const newPassword = ({ random }: OpContext): string => random.hex(24);

@@ -1,12 +1,12 @@
 // Creates and lists database servers, and opens them to stacks.
 // Guarantees: a server that is created again finds its data and its passwords.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Resources, ServiceStatus, Volume } from '#model/core/generated.ts';
+import type { Resources } from '#model/core/generated.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { type Changed, changeRecord, readValid, validated } from '#ops/store/change.ts';
-import { checkExists, entryOf, idsOfFound, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { type Changed, changeRecord, hasSecret, readValid, validated } from '#ops/store/change.ts';
+import { checkExists, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -26,7 +26,8 @@ import {
   withAllowedStack,
 } from '#plan/databases/records.ts';
 import { changeFailure } from '#plan/databases/change.ts';
-import { hasSecret, newPassword } from './provide.ts';
+import {  newPassword } from './provide.ts';
+import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /** The input of `createDatabaseServer`. */
 export interface ServerInput {
@@ -82,16 +83,12 @@ export async function createDatabaseServer(
 
 /** Throws if a deleted server has its data in another volume: after an upgrade, the first volume has outdated data. */
 async function refuseOtherData(context: OpContext, { service: { name, run } }: Server): Promise<void> {
-  const { sources = [] } = (await volumeOf(context, name)) ?? {};
+  const { sources = [] } = (await readRecord(context, 'volume', [name, '0'])) ?? {};
   if (sources.every((source) => source === run?.volumes?.[0]?.source)) return;
   throw new PhotonError('invalid_argument', `a deleted service of this name has data in ${sources.join(', ')}; nothing was written`, {
     where: `service/${name}`,
     next: 'Choose another name, or name the volume with the current data: --volume NAME',
   });
-}
-
-export async function volumeOf(context: OpContext, server: string): Promise<Volume | undefined> {
-  return readRecord(context, 'volume', [server, '0']);
 }
 
 /** Reads a database server. Throws as `readValid`, and `invalid_argument` for another service. */
@@ -134,13 +131,12 @@ export interface ListedServer {
 /** Lists the database servers and their databases. Needs no controller. @role viewer for stacks */
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
-  const [services, found, changed] = await Promise.all([
+  const [services, found, changes] = await Promise.all([
     readRecords(context, 'service'),
     listKind(context, 'service-status'),
-    listKind(context, 'database-change'),
+    readRecords(context, 'database-change'),
   ]);
-  const changes = changed.flatMap((one) => (one.ok && one.kind === 'database-change' ? one.entry.record : []));
-  const statuses = new Map(found.map((one) => [idsOfFound(one)[0], entryOf(one)?.record as ServiceStatus | undefined]));
+  const statuses = new Map(found.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
   return services
     .flatMap((one) => serverOf(one) ?? [])
     .map(({ image, service }) => {

@@ -4,10 +4,10 @@ import { editCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
-import { readRecords } from '#ops/store/read.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
 import { type Server, serverOf } from '#plan/databases/records.ts';
 import { planDatabaseUpgrade, upgradeOf } from '#plan/databases/upgrade.ts';
-import { readServer, unknownImage, volumeOf, wholeImage } from './servers.ts';
+import { readServer, unknownImage, wholeImage } from './servers.ts';
 import { writeJobs } from './steps.ts';
 import { readLastChange, requestChange } from './change.ts';
 
@@ -56,7 +56,7 @@ async function writeUpgradeJobs(context: OpContext, from: Server, image: string,
   if (difference < 0) throw refusal('an older version cannot load the data of a newer one');
   const start = stack === undefined ? editCommand('service', name) : `photoncloud-ctl stack start ${stack}`;
   if (stopped) throw refusal(`it is stopped. Start it first: ${start}`);
-  const node = (await volumeOf(context, name))?.node_id;
+  const node = (await readRecord(context, 'volume', [name, '0']))?.node_id;
   const upgrade = node === undefined ? undefined : planDatabaseUpgrade(from, to, { id, node });
   if (!upgrade) throw refusal('it has no data in a volume of a node');
   await checkGranted(context, upgrade.server);

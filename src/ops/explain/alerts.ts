@@ -6,9 +6,9 @@ import { leaderKey } from '#model/core/keys.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import { alertSecret } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { changeRecord, validated, writeNamed } from '#ops/store/change.ts';
+import { changeRecord, deleteWithSecret, validated, writeNamed } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { checkExists, listKind, notFound, readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { checkExists, readRecord, readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { defaultDelayS } from '#plan/explain/problems/alerts.ts';
@@ -53,10 +53,7 @@ export async function addAlertChannel(context: SecretsContext, input: NewAlertCh
 /** Deletes a channel for alerts. Deletes its URL too. Throws `not_found`. @role operator, changes */
 export async function deleteAlertChannel(context: SecretsContext, input: { name: string }): Promise<{ name: string }> {
   const name = idOf('alert-channel', input.name);
-  const secret = alertSecret(name);
-  const existed = await writeNamed(context, 'alert-channel', name);
-  if (await readOne(context, 'secret', [secret.scope, secret.name])) await withSecrets(context, (secrets) => secrets.delete(secret));
-  else if (!existed) throw notFound(context, 'alert-channel', [name], await listKind(context, 'alert-channel'));
+  await deleteWithSecret(context, 'alert-channel', name, alertSecret(name));
   return { name };
 }
 

@@ -1,11 +1,11 @@
 // Reads records together with those that belong to them.
-import type { ServiceAddress, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
-import type { AnyRecord } from '#model/core/kinds.ts';
+import type { MTLSPolicy, ServiceStatus } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readEvents, subjectOfRecord } from './events.ts';
 import { listed, type ListedRecord, type Selection } from '#ops/records/get.ts';
 import { kindOf, parseIds } from '#ops/store/kinds.ts';
-import { entryOf, findRecords, type Found, idsOfFound, kindOfFound, listKind, readOne, readRecord } from '#ops/store/read.ts';
+import { findRecords, type Found, listKind, readOne, readRecord } from '#ops/store/read.ts';
+import { keyIdsOf, entryKindOf } from '#plan/core/entries.ts';
 
 /** One result of `describeRecords`. */
 export interface Description extends ListedRecord {
@@ -26,14 +26,14 @@ export async function describeRecords(context: OpContext, { kind: name, ids = []
   for (const id of ids) found.push(...(await findRecords(context, kind, parseIds(kind, id))).found);
   const descriptions: Description[] = [];
   for (const one of found) {
-    const status = kind === 'service' ? await readRecord(context, 'service-status', idsOfFound(one)) : undefined;
+    const status = kind === 'service' ? await readRecord(context, 'service-status', keyIdsOf(one)) : undefined;
     descriptions.push({ ...listed(one), ...(status && { status }), related: (await relatedTo(context, one)).map(listed) });
   }
   return descriptions;
 }
 
 async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
-  const [kind, ids] = [kindOfFound(found), idsOfFound(found)];
+  const [kind, ids] = [entryKindOf(found), keyIdsOf(found)];
   const related: (Found | undefined)[] = [];
   if (kind === 'service') {
     related.push(await readOne(context, 'grant', ids));
@@ -41,13 +41,9 @@ async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
     related.push(...(await listKind(context, 'job-run', ids)));
     related.push(...(await listKind(context, 'revision', ids)));
     related.push(...(await listKind(context, 'volume', ids)));
-    const isIts = (one: Found): boolean => one.ok && (one.entry.record as ServiceAddress).service === ids[0];
-    related.push(...(await listKind(context, 'service-address')).filter(isIts));
+    related.push(...(await listKind(context, 'service-address')).filter((one) => one.ok && one.entry.record.service === ids[0]));
     related.push(await readOne(context, 'service-certificate', ids));
-    const about = (record: AnyRecord): boolean => {
-      const { source_service, target_service } = record as { source_service: string; target_service: string };
-      return [source_service, target_service].some((name) => name === ids[0] || name === '*');
-    };
+    const about = (policy: MTLSPolicy) => [policy.source_service, policy.target_service].some((name) => name === ids[0] || name === '*');
     related.push(...(await listKind(context, 'policy')).filter((one) => one.ok && about(one.entry.record)));
   }
   if (kind === 'node') {
@@ -55,10 +51,7 @@ async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
     related.push(...(await listKind(context, 'assignment', ids)));
     related.push(await readOne(context, 'ingress', ids));
   }
-  if (kind === 'instance') {
-    const node = (entryOf(found)?.record as ServiceInstance | undefined)?.node_id;
-    if (node !== undefined) related.push(await readOne(context, 'assignment', [node, ...ids]));
-  }
+  if (found.ok && found.kind === 'instance') related.push(await readOne(context, 'assignment', [found.entry.record.node_id, ...ids]));
   const subject = subjectOfRecord(context.clusterId, kind, ids);
   if (subject) related.push(...(await readEvents(context, subject)));
   return related.filter((one) => one !== undefined);

@@ -7,7 +7,7 @@ import type { JobRun } from '#model/core/generated.ts';
 import { type Agents, type AgentsContext, type PlacedInstance, type Unanswered, withAgents, withTimeLimit } from '#ops/core/agents.ts';
 import { outputsOf } from '#ops/jobs/output.ts';
 import { runsOf } from '#ops/jobs/runs.ts';
-import { listKind } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { hasFailed } from '#plan/logs/subjects.ts';
 import { findGone } from '#ops/logs/gone.ts';
@@ -37,9 +37,7 @@ interface Outputs {
  * @role viewer for stacks
  */
 export async function readFailedOutput(context: AgentsContext, { service }: { service: string }): Promise<Outputs> {
-  const all = (await listKind(context, 'instance', [service])).flatMap((one) =>
-    one.ok && one.kind === 'instance' ? [one.entry.record] : [],
-  );
+  const all = await readRecords(context, 'instance', [service]);
   const run = lastRun(await runsOf(context, service));
   // A service that was a job before still has its runs.
   if (run?.state === 'failed' && all.every(({ job }) => job)) return { outputs: await readTaskOutputs(context, run), unanswered: [] };
@@ -86,9 +84,8 @@ async function askAgents(
   ask: (agents: Agents, signal: AbortSignal) => Promise<Outputs>,
 ): Promise<Outputs> {
   // Without an agent that serves logs, no certificate is needed.
-  const nodes = await listKind(context, 'node');
-  if (!nodes.some((one) => one.ok && one.kind === 'node' && one.entry.record.api_port !== undefined))
-    return { outputs: [], unanswered: [] };
+  const nodes = await readRecords(context, 'node');
+  if (!nodes.some(({ api_port: port }) => port !== undefined)) return { outputs: [], unanswered: [] };
   return withAgents(context, (agents) => withTimeLimit(context, limitMs, (signal) => ask(agents, signal)));
 }
 

@@ -6,11 +6,20 @@ import { timestamp } from '#model/core/time.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { checkExists, idsOfFound, listKind } from '#ops/store/read.ts';
+import { checkExists, listKind } from '#ops/store/read.ts';
 import { historyStepMs, historySteps, sumHistories } from '#plan/explain/usage/history.ts';
 import { type Row, usageRowsOf, type Subject, subjects } from '#plan/explain/usage/rows.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
-import { type Agents, type AgentsContext, type Unanswered, type UnansweredEvent, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import {
+  type Agents,
+  type AgentsContext,
+  askEachNode,
+  type Unanswered,
+  type UnansweredEvent,
+  withAgents,
+  withTimeLimit,
+} from '#ops/core/agents.ts';
+import { keyIdsOf } from '#plan/core/entries.ts';
 
 const everyMs = 2000;
 /** Time limit of an answer. An agent needs two seconds if it has no recent measurement. */
@@ -76,21 +85,14 @@ export async function askNodes<T>(
   nodes: readonly string[],
   ask: (agents: Agents, nodeId: string, signal: AbortSignal) => Promise<T>,
 ): Promise<{ answers: Map<string, T>; unanswered: Unanswered[] }> {
-  const answers = new Map<string, T>();
-  const unanswered: Unanswered[] = [];
-  await withAgents(context, (agents) => {
-    const askOne = (id: string) =>
-      withTimeLimit(context, answerMs, (signal) => ask(agents, id, signal)).then(
-        (answer) => void answers.set(id, answer),
-        (thrown: unknown) => void unanswered.push({ node_id: id, message: failureOf(id, thrown) }),
-      );
-    return Promise.all(nodes.map(askOne));
-  });
-  return { answers, unanswered };
+  const { answers, errors } = await withAgents(context, (agents) =>
+    askEachNode(context, nodes, { limitMs: answerMs }, (id, signal) => ask(agents, id, signal)),
+  );
+  return { answers, unanswered: [...errors].map(([id, error]) => ({ node_id: id, message: failureOf(id, error) })) };
 }
 
 async function nodeIdsOf(context: OpContext): Promise<string[]> {
-  return (await listKind(context, 'node')).map((one) => idsOfFound(one)[0] ?? '');
+  return (await listKind(context, 'node')).map((one) => keyIdsOf(one)[0] ?? '');
 }
 
 async function* measure(context: AgentsContext, { node, subject }: UsageQuery, patienceMs: number): AsyncGenerator<UsageEvent, void> {

@@ -7,7 +7,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
 import { deleteFound } from '#ops/write/delete.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { checkExists, entryOf, type Found, idsOfFound, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { checkExists, type Found, listKind, notFound, readOne } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import type { Written } from '#ops/store/written.ts';
 import { requestedWorkload } from '#plan/apps/services/grant-changes.ts';
@@ -15,6 +15,7 @@ import { type GrantGap, requestGap, runGap, workloadOfAssignment } from '#plan/g
 import { GrantRecords } from '#ops/write/grant-records.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
+import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /** A grant, and what uses it. Of an invalid record, only `service` is known. */
 export interface ListedGrant extends Grant {
@@ -27,9 +28,9 @@ export interface ListedGrant extends Grant {
   mod_revision: number;
 }
 
-async function listedGrant(records: GrantRecords, found: Found): Promise<ListedGrant> {
-  const [name = ''] = idsOfFound(found);
-  const grant = entryOf(found)?.record as Grant | undefined;
+async function listedGrant(records: GrantRecords, found: Found<'grant'>): Promise<ListedGrant> {
+  const [name = ''] = keyIdsOf(found);
+  const grant = recordIn(found);
   const reserved = reservedBy((await records.valid('grant')).filter(({ service }) => service !== name));
   const using = (await records.valid('assignment', name)).filter((one) => runGap(undefined, workloadOfAssignment(one, reserved)));
   const common = {

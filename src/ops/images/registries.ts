@@ -3,9 +3,10 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
 import { isRegistryHost, loginId, loginIn, passwordProblem, type RegistryPassword } from '#plan/secrets/logins.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkExists, readOne, readRecords } from '#ops/store/read.ts';
+import { checkExists, readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
+import { hasSecret } from '#ops/store/change.ts';
 
 /** Without a stack, the login holds for all services. */
 export interface LoginName {
@@ -34,7 +35,7 @@ export async function loginRegistry(
 /** Deletes a login for a registry. Throws `not_found`. Running instances continue. @role deployer for stacks, changes */
 export async function logoutRegistry(context: SecretsContext, name: LoginName): Promise<LoginName> {
   const id = idOf(name);
-  if (!(await readOne(context, 'secret', [id.scope, id.name])))
+  if (!(await hasSecret(context, id)))
     throw new PhotonError('not_found', `there is no login for ${loginTitle(name)}`, { next: 'See: photoncloud-ctl registry list' });
   await withSecrets(context, (secrets) => secrets.delete(id));
   return name;

@@ -6,7 +6,8 @@ import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts
 import type { OpContext } from '#ops/core/context.ts';
 import { readMeta } from '#ops/network/meta.ts';
 import { changeRecord, readValid } from '#ops/store/change.ts';
-import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
+import { listKind } from '#ops/store/read.ts';
+import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 export interface UpgradeState {
   /** Of the cluster. */
@@ -20,10 +21,10 @@ export interface UpgradeState {
 export async function readUpgradeState(context: OpContext): Promise<UpgradeState> {
   const { format = oldestFormat } = await readMeta(context);
   const [liveness, controllers] = [await listKind(context, 'liveness'), await listKind(context, 'controller')];
-  const alive = new Set(liveness.flatMap(idsOfFound));
+  const alive = new Set(liveness.flatMap(keyIdsOf));
   const nodes: UpgradeState['nodes'] = [];
   for (const found of await listKind(context, 'node')) {
-    const record = (entryOf(found) ?? (await readValid(context, 'node', idsOfFound(found)))).record as Node;
+    const record = recordIn(found) ?? (await readValid(context, 'node', keyIdsOf(found))).record;
     const { ip, joined_from: caller, machine_id: machineId, node_id: id, state = 'pending' } = record;
     if (state !== 'pending' || alive.has(id))
       nodes.push({

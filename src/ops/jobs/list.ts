@@ -3,10 +3,11 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Service, ServiceStatus } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
-import { checkExists, entryOf, idsOfFound, listKind, printable } from '#ops/store/read.ts';
+import { checkExists, listKind, printable } from '#ops/store/read.ts';
 import { newestFirst } from './find-run.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import type { RunDocument } from './runs.ts';
+import { recordsIn, keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /** A job with the state of its runs. */
 export interface JobSummary extends Pick<Service, 'schedule'>, Pick<ServiceStatus, 'next_run_at'> {
@@ -24,14 +25,10 @@ export async function listJobs(context: OpContext): Promise<JobSummary[]> {
     listKind(context, 'job-run'),
   ]);
   if (services.length === 0) await checkExists(context);
-  const jobs = services.flatMap((one) => {
-    const record = entryOf(one)?.record as Service | undefined;
-    return record?.kind === 'job' ? [record] : [];
-  });
-  const statusOf = new Map(statuses.map((one) => [idsOfFound(one)[0], entryOf(one)?.record as ServiceStatus | undefined]));
+  const jobs = recordsIn(services).filter(({ kind }) => kind === 'job');
+  const statusOf = new Map(statuses.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
   return jobs.map(({ name, schedule }) => {
-    const own = newestFirst(runs.filter((one) => idsOfFound(one)[0] === name));
-    const valid = own.flatMap((one) => (entryOf(one)?.record as JobRun | undefined) ?? []);
+    const valid = recordsIn(newestFirst(runs.filter((one) => keyIdsOf(one)[0] === name)));
     const next = statusOf.get(name)?.next_run_at;
     return {
       job: name,

@@ -1,10 +1,9 @@
 // Runs one command with the image, variables and volumes of a service, as a job that exists only for this run.
 // Guarantees: checks the records and their grant before the first write. Deletes them at the end, also after an error or the signal.
 import { abilitiesOf } from '#model/core/drivers.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Run, Service } from '#model/core/generated.ts';
-import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import type { Agents, AgentsContext, PlacedInstance } from '#ops/core/agents.ts';
 import type { LogEvent } from '#ops/logs/merger.ts';
 import { readLogs } from '#ops/logs/read.ts';
@@ -15,7 +14,6 @@ import { confirmedGrants, type GrantChange } from '#ops/write/grants.ts';
 import { type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
 import { checkChange, readValid } from '#ops/store/change.ts';
 import { deleteFound } from '#ops/write/delete.ts';
-import { nameOf } from '#ops/store/kinds.ts';
 import { readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import type { WarningEvent } from '#ops/core/stream.ts';
@@ -24,10 +22,13 @@ import { waitRows } from '#ops/store/wait-rows.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { type OneOff, oneOffJob, oneOffPolicies } from '#plan/jobs/one-off.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { readJobOutput } from './output.ts';
+import { outputsOf } from './output.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import { createRun, forEverMs, runRows, waitRun } from './runs.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
+import { manifestOf } from '#ops/write/manifest.ts';
+import { mirroredEntries } from '#ops/store/mirrored-records.ts';
+import { latestRunOf } from './find-run.ts';
 
 /** A warning says what the run waits for, or what could not be deleted. */
 export type OneOffEvent = LogEvent | WarningEvent;
@@ -120,11 +121,8 @@ async function planRecords(context: OpContext, service: Service, input: OneOff):
   if (!run) throw new PhotonError('invalid_argument', 'has no run, so there is nothing to start', { where: `service/${name}` });
   const job = oneOffJob({ ...service, run }, input, await digestOf(context, service));
   const stored = await readRecords(context, 'policy');
-  const policies = oneOffPolicies(service, job, stored).map((policy) => ['policy', policy.policy_id, policy] as const);
-  const manifests = [['service', job.name, job] as const, ...policies].map(([kind, id, record]) => {
-    checkChange(kind, [id], record);
-    return { kind, ids: [id], key: keyOf(context.clusterId, kind, id), name: nameOf(kind, [id]), record, where: `run ${name}` };
-  });
+  const manifests = [job, ...oneOffPolicies(service, job, stored)].map((record) => manifestOf(context, record, `run ${name}`));
+  for (const { ids, kind, record } of manifests) checkChange(kind, ids, record);
   const changes = await planChanges(context, manifests);
   const existing = changes.find(({ readAt }) => readAt > 0);
   if (existing) throw new PhotonError('conflict', `${existing.manifest.name} exists already`, { next: 'Run the command again' });
@@ -208,9 +206,8 @@ async function* untilStarted(
     ...row,
     evaluate: (mirror: Mirror): Progress => {
       const progress = row.evaluate(mirror);
-      const task = [...mirror.entries(instances)]
-        .map((kv) => parseEntry(context.clusterId, kv))
-        .flatMap((one) => (one?.ok && one.kind === 'instance' ? [one.entry.record] : []))
+      const task = mirroredEntries(context.clusterId, mirror, 'instance', created.service)
+        .map(({ record }) => record)
         .find(({ job }) => job?.run_id === created.run_id);
       see?.(task);
       if (task && task.state !== 'starting') return { state: 'done', text: '' };
@@ -228,10 +225,8 @@ async function* untilStarted(
 
 /** Yields the end of the output from the store, for an agent that serves or keeps none. */
 async function* storedOutput(context: OpContext, run: string): AsyncGenerator<OneOffEvent, void> {
-  const reading = readJobOutput(context, { run });
-  let next = await reading.next();
-  while (!next.done) next = await reading.next();
-  for (const { cut, instance_id, node_id, service, text, written_at: time } of next.value) {
+  const outputs = await outputsOf(context, (await latestRunOf(context, run)).record);
+  for (const { cut, instance_id, node_id, service, text, written_at: time } of outputs) {
     const instance = { service, instance_id, node_id };
     if (cut) yield { type: 'dropped', ...instance };
     for (const line of text.match(/[^\n]*\n|[^\n]+/g) ?? []) yield { type: 'line', ...instance, time, text: line.replace(/\n$/, '') };

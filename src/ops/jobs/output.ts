@@ -1,15 +1,17 @@
 // Reads the last output of a run's tasks from the store.
 // Guarantees: uses only the output of the node that ran a task's last attempt. Each operation throws `not_found`, `invalid_record`, and
 // `invalid_argument` for a task that the run does not have.
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobOutput, JobRun } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { documentOf, listKind, reportedPrefixes } from '#ops/store/read.ts';
+import { documentOf, readEntries, reportedPrefixes } from '#ops/store/read.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/core/stream.ts';
-import { latestRunOf, runIn } from './find-run.ts';
+import { latestRunOf } from './find-run.ts';
 import { isOver, newOutput } from '#plan/jobs/progress.ts';
+import { whenAborted } from '#ops/core/agents.ts';
+import { mirroredEntry } from '#ops/store/mirrored-records.ts';
 
 /** The output to read. */
 export interface OutputQuery {
@@ -63,9 +65,8 @@ export async function* readJobOutput(context: OpContext, query: OutputQuery): As
 
 /** Returns the same for a known run. Throws only the errors of the store. */
 export async function outputsOf(context: OpContext, run: JobRun, task?: number): Promise<JobOutput[]> {
-  const found = await listKind(context, 'job-output', [run.service, run.run_id]);
-  return found
-    .flatMap((one) => (one.ok && one.kind === 'job-output' && isOutputOf(run, task, one.entry.record) ? [one.entry] : []))
+  return (await readEntries(context, 'job-output', [run.service, run.run_id]))
+    .filter(({ record }) => isOutputOf(run, task, record))
     .sort((a, b) => Number(a.record.task) - Number(b.record.task))
     .map((entry) => documentOf('job-output', entry) as unknown as JobOutput);
 }
@@ -80,15 +81,13 @@ export async function* followJobOutput(context: OpContext, query: OutputQuery): 
   yield* stream<OutputEvent | StoreEvent, void>(context.signal, (emit, signal) =>
     withMirror(context, [key, ...prefixes], emit, async (mirror) => {
       const { promise: ended, resolve } = Promise.withResolvers<void>();
-      if (signal.aborted) resolve();
-      signal.addEventListener('abort', () => resolve(), { once: true });
+      void whenAborted(signal).then(resolve);
       await Promise.race([ended, mirror.ready.catch(() => resolve())]);
       const check = (): void => {
-        const now = runIn(clusterId, mirror, key)?.record ?? run;
+        const now = mirroredEntry(clusterId, mirror, 'job-run', run.service, run.run_id)?.record ?? run;
         for (const kv of prefixes.flatMap((prefix) => [...mirror.entries(prefix)])) {
-          const parsed = parseEntry(clusterId, kv);
-          if (!parsed?.ok || parsed.kind !== 'job-output' || !isOutputOf(now, query.task, parsed.entry.record)) continue;
-          const { record } = parsed.entry;
+          const record = parseRecord(clusterId, 'job-output', kv);
+          if (!record || !isOutputOf(now, query.task, record)) continue;
           const event = eventOf(now, seen.get(record.task), record);
           seen.set(record.task, record);
           if (event.retried || event.text !== '') emit(event);

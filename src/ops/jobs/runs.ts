@@ -9,20 +9,21 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
 import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
-import { documentOf, entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { documentOf, readEntries, readOne } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { grantKeys, missingGrant } from '#ops/apps/wait/grants.ts';
 import { loginPrefix, missingLogin } from '#ops/apps/wait/logins.ts';
-import { validIn } from '#ops/store/mirrored-records.ts';
+import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { replaced } from '#plan/apps/rollouts/progress.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
 import { startChecker } from '#ops/apps/wait/starts.ts';
 import { currentRun } from '#plan/stacks/deploy.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { runIn, runOf } from './find-run.ts';
+import { runOf } from './find-run.ts';
 import { isOver, runProgress } from '#plan/jobs/progress.ts';
 import { newRun } from '#plan/jobs/run.ts';
+import { entryIn } from '#plan/core/entries.ts';
 
 /** A run as `get` prints it. */
 export type RunDocument = JobRun & { kind: string; mod_revision: number };
@@ -75,11 +76,9 @@ export async function ensureRun(context: OpContext, job: Service): Promise<Writt
 
 /** Lists the runs of a job, without those of a deleted job of the same name, which the controller ends or forgets. */
 export async function runsOf(context: OpContext, job: string): Promise<JobRun[]> {
-  const [service, runs] = await Promise.all([readOne(context, 'service', [job]), listKind(context, 'job-run', [job])]);
-  const since = (service && entryOf(service)?.createRevision) ?? 0;
-  return runs
-    .flatMap((run) => entryOf(run) ?? [])
-    .flatMap(({ createRevision, record }) => (createRevision > since ? [record as JobRun] : []));
+  const [service, runs] = await Promise.all([readOne(context, 'service', [job]), readEntries(context, 'job-run', [job])]);
+  const since = entryIn(service)?.createRevision ?? 0;
+  return runs.filter(({ createRevision }) => createRevision > since).map(({ record }) => record);
 }
 
 /** Requests the end of the run `RUN` or `JOB/RUN`, unless it has ended. Throws as `runOf`. @role deployer for stacks, changes */
@@ -123,7 +122,7 @@ export function runRows(
     const key = keys[at] ?? '';
     const checkStarts = startChecker();
     const evaluate = (mirror: Mirror) => {
-      const run = runIn(clusterId, mirror, key);
+      const run = mirroredEntry(clusterId, mirror, 'job-run', service, id);
       see?.(run);
       const actual = run?.record.revision;
       if (revision !== undefined && actual !== undefined && actual !== revision) return replaced(service, `revision ${actual}`);
@@ -132,11 +131,8 @@ export function runRows(
       const hasNotBegun = run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
       const login = hasNotBegun && missingLogin(clusterId, mirror, service);
       if (login) return login;
-      const tasks = [...mirror.entries(prefixOf(clusterId, 'instance', service))].flatMap((kv) => validIn(clusterId, 'instance', kv));
-      const unstarted = checkStarts(
-        tasks.map(({ record }) => record),
-        ({ job }) => revision !== undefined && job?.run_id === id,
-      );
+      const tasks = mirroredEntries(clusterId, mirror, 'instance', service).map(({ record }) => record);
+      const unstarted = checkStarts(tasks, ({ job }) => revision !== undefined && job?.run_id === id);
       if (unstarted) return unstarted;
       // Waits while the record is invalid, until the operator fixes or deletes it.
       return run || !mirror.get(key) ? runProgress(run?.record) : { state: 'waiting' as const, text: 'its record is invalid' };

@@ -4,7 +4,8 @@ import type { GoneInstance } from '#api/agent-protocol.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Agents, PlacedInstance, Unanswered } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { idsOfFound, listKind } from '#ops/store/read.ts';
+import { listKind } from '#ops/store/read.ts';
+import { keyIdsOf } from '#plan/core/entries.ts';
 
 const nodesAtOnce = 32;
 
@@ -16,7 +17,7 @@ export async function findGone(
 ): Promise<{ gone: (PlacedInstance & GoneInstance)[]; unanswered: Unanswered[] }> {
   const { signal } = context;
   const turns = new PQueue({ concurrency: nodesAtOnce });
-  const nodes = (await listKind(context, 'node')).flatMap(idsOfFound);
+  const nodes = (await listKind(context, 'node')).flatMap(keyIdsOf);
   const unanswered: Unanswered[] = [];
   const ask = async (node_id: string) => {
     try {

@@ -8,12 +8,13 @@ import type { JobRun } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { type Agents, type PlacedInstance, whenAborted } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, findRecords, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { findRecords, listKind, notFound, readExisting, readRecords } from '#ops/store/read.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { isSelected, type LogSubject } from '#plan/logs/subjects.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { findGone } from './gone.ts';
 import type { LogMerger, MergerInput } from './merger.ts';
+import { recordIn } from '#plan/core/entries.ts';
 
 /** What a reader reads, and through which agents. */
 export interface ReaderOptions {
@@ -95,11 +96,11 @@ export class LogReader {
       return (await agents.goneInstances(subject.name, ownPrograms, signal)).map((one) => ({ ...one, node_id: subject.name }));
     }
     const current = previous ? [] : this.#current(subject);
-    if (subject.kind === 'job-run') return [...current, ...(await this.#tasksOf(subject.service, subject.run))];
+    if (subject.kind === 'job-run')
+      return [...current, ...tasksOf(recordIn(await readExisting(context, 'job-run', [subject.service, subject.run])))];
     if (current.length > 0) return current;
     if (subject.kind === 'service' && !previous) {
-      const runs = await listKind(context, 'job-run', [subject.name]);
-      return tasksOf(lastRun(runs.flatMap((one) => (entryOf(one)?.record as JobRun | undefined) ?? [])));
+      return tasksOf(lastRun(await readRecords(context, 'job-run', [subject.name])));
     }
     const { gone, unanswered } = await findGone(context, agents, subject.name);
     for (const node of unanswered) merger.report({ type: 'unanswered', ...node });
@@ -110,13 +111,6 @@ export class LogReader {
     const known = [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => parseEntry(context.clusterId, kv) ?? []);
     if (subject.kind === 'instance') throw notFound(context, 'instance', [subject.name], known);
     throw notFound(context, 'service', [subject.name], [...(await listKind(context, 'service')), ...known]);
-  }
-
-  async #tasksOf(service: string, run: string): Promise<PlacedInstance[]> {
-    const { context } = this.#options;
-    const found = await readOne(context, 'job-run', [service, run]);
-    if (!found) throw notFound(context, 'job-run', [service, run], await listKind(context, 'job-run'));
-    return tasksOf(entryOf(found)?.record as JobRun | undefined);
   }
 
   #begin({ instance_id, node_id, service }: PlacedInstance, query: LogQuery): void {

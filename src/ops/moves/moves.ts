@@ -26,7 +26,7 @@ import { targetCheck } from '#plan/moves/target.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { outdatedSuffix } from '#model/volumes/slot-volumes.ts';
 import { takenName } from '#plan/moves/restore-request.ts';
-import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
+import { commitWrite } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { type Changed, changeRecord, readValid, validated } from '#ops/store/change.ts';
@@ -168,7 +168,7 @@ function ownerOfCopy(tables: ClusterTables, { name, node }: MarkedCopyInput): { 
 export async function createMove(context: OpContext, request: Parameters<typeof newMove>[0]): Promise<MoveStarted> {
   const move = validated('move', newMove(request, context.random.hex(8), context.clock.now()));
   const write = { key: keyOf(context.clusterId, 'move', move.service, move.move_id), expect: 0, value: encodeRecord(move) };
-  return startedOf(move, true, await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]));
+  return startedOf(move, true, await commitWrite(context, write));
 }
 
 export function startedOf(move: Move, changed: boolean, revision: number): MoveStarted {

@@ -4,7 +4,7 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { changeOf, commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
+import { commitWrite, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
 import { type MoveInput, moveOptionsOf, movePrefixes } from './moves.ts';
 import { changeRecord, readValid, validated } from '#ops/store/change.ts';
@@ -71,7 +71,7 @@ export function startRebalance(context: OpContext, input: RebalanceInput): Promi
     const requestedAt = timestamp(context.clock.now());
     const record = validated('rebalance', { requested_at: requestedAt, ...(options && { move_options: options }), steps: result.steps });
     const write = { key, expect: (tables.rebalance ?? tables.invalid.get(key))?.modRevision ?? 0, value: encodeRecord(record) };
-    await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]);
+    await commitWrite(context, write);
     return result;
   });
 }

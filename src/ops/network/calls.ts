@@ -1,12 +1,13 @@
 // Lists the calls of a stack's services, and how the policies treat each.
 import { dependenciesOf } from '#model/apps/defaults.ts';
-import type { MTLSPolicy, SeenCalls, Service, ServiceInstance } from '#model/core/generated.ts';
+import type { MTLSPolicy } from '#model/core/generated.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { documentKind } from '#ops/store/kinds.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { listKind, readRecords } from '#ops/store/read.ts';
 import { isCalled } from '#plan/stacks/policies.ts';
 import { type CallExplanation, explainCall } from './explain.ts';
+import { recordIn } from '#plan/core/entries.ts';
 
 /** Calls from one service to another. */
 export interface StackCall {
@@ -25,17 +26,16 @@ export interface StackCall {
  * @role viewer for stacks
  */
 export async function listCalls(context: OpContext, { stack }: { stack: string }): Promise<StackCall[]> {
-  const [found, reports, policies] = await Promise.all([
-    listKind(context, 'service'),
-    listKind(context, 'calls'),
+  const [all, reports, policies] = await Promise.all([
+    readRecords(context, 'service'),
+    readRecords(context, 'calls'),
     listKind(context, 'policy'),
   ]);
-  const all = found.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? []);
   const services = new Map(all.map((one) => [one.name, one]));
   const declared = all.flatMap((one) =>
     [...(one.upstreams ?? []).map(({ service }) => service), ...dependenciesOf(one)].map((target) => ({ source: one.name, target })),
   );
-  const seen = reports.flatMap((one) => (entryOf(one)?.record as SeenCalls | undefined)?.calls ?? []);
+  const seen = reports.flatMap((one) => one.calls);
   const pairs = [...declared, ...seen].filter(({ source, target }) => {
     const [from, to] = [services.get(source), services.get(target)];
     return from && to && from !== to && to.kind !== 'job' && isCalled(to) && (from.stack === stack || to.stack === stack);
@@ -44,7 +44,7 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
   for (const [, pair] of [...new Map(pairs.map((one) => [`${one.source} ${one.target}`, one]))].sort(([a], [b]) => (a < b ? -1 : 1))) {
     const call = (await explainCall(context, pair, policies)) as CallExplanation;
     const callers = call.local_node === undefined ? [] : await listKind(context, 'instance', [pair.source]);
-    const nodes = callers.map((one) => (entryOf(one)?.record as ServiceInstance | undefined)?.node_id);
+    const nodes = callers.map((one) => recordIn(one)?.node_id);
     calls.push(summarize(call, nodes.length > 0 && nodes.every((node) => node === call.local_node)));
   }
   return calls;

@@ -3,7 +3,7 @@ import { targetSpecOf } from '#model/network/call-target.ts';
 import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import type { CallTarget, ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance } from '#model/core/generated.ts';
+import type { ClusterMeta, Node, Service } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
@@ -12,8 +12,9 @@ import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } fro
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
-import { entryOf, type Found, idsOfFound, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { type Found, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { readMeta } from './meta.ts';
+import { recordIn, recordsIn, keyIdsOf } from '#plan/core/entries.ts';
 
 type Resolved = ReturnType<typeof resolvePolicy>;
 
@@ -61,7 +62,7 @@ export async function explainPolicy(
 export async function explainCall(
   context: OpContext,
   input: { source: string; target: string },
-  policies: readonly Found[],
+  policies: readonly Found<'policy'>[],
 ): Promise<AccessExplanation | CallExplanation> {
   const [source = '', target = ''] = [input.source, input.target].flatMap((name) => parseWholeIds('service', name));
   const [meta, found, derived] = await Promise.all([
@@ -74,10 +75,10 @@ export async function explainCall(
   const calling = isService ? await readOne(context, 'service', [source]) : undefined;
   if (isService && !calling) warnings.push(await unknownService(context, source));
   // Only the controller knows whether a route asks the target for authentication.
-  const routed = derived?.ok && (derived.entry.record as CallTarget).spec?.has_routes && { has_routes: true };
-  const targetService: PolicyTarget = found && (found.ok ? { ...targetSpecOf(found.entry.record as Service), ...routed } : 'unknown');
+  const routed = recordIn(derived)?.spec?.has_routes && { has_routes: true };
+  const targetService: PolicyTarget = found && (found.ok ? { ...targetSpecOf(found.entry.record), ...routed } : 'unknown');
   const { environment } = meta;
-  const valid = policies.flatMap((one) => (entryOf(one)?.record as MTLSPolicy | undefined) ?? []);
+  const valid = recordsIn(policies);
   const query = { environment, policies: valid, meshAccess: meshAccessOf(meta), target, targetService };
   const accessFor = (caller: string | undefined): Pick<AccessExplanation, 'access' | 'access_rule'> => {
     const { allowed, rule } = decideAccess(query, caller);
@@ -95,12 +96,12 @@ export async function explainCall(
     warnings.push(
       `${one.rule} allows calls to ${target} from anonymous callers (${one.transports.join(', ')}); to refuse them, add a strict policy for ${one.source}`,
     );
-  const [from, to] = [calling, found].map((one) => one && (entryOf(one)?.record as Service | undefined));
+  const [from, to] = [calling, found].map(recordIn);
   const local = isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
   const node = local ? await sharedNode(context, source, target) : undefined;
   const detour = node?.conditions?.find(({ type }) => type === 'local_calls_off');
   const isLocal = local && node?.policy?.local_calls !== false && !detour;
-  const invalid = policies.filter(({ ok }) => !ok).flatMap(idsOfFound);
+  const invalid = policies.filter(({ ok }) => !ok).flatMap(keyIdsOf);
   if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
   return {
     source,
@@ -132,14 +133,13 @@ function hasLocalPorts(service: Service): boolean {
 
 /** Returns the node with all ready instances of the target, if the source runs there too. */
 async function sharedNode(context: OpContext, source: string, target: string): Promise<Node | undefined> {
-  const instancesOf = async (service: string): Promise<ServiceInstance[]> => await readRecords(context, 'instance', [service]);
-  const [callers, called] = await Promise.all([instancesOf(source), instancesOf(target)]);
+  const [callers, called] = await Promise.all([readRecords(context, 'instance', [source]), readRecords(context, 'instance', [target])]);
   const id = readyOnOneNode(called)[0]?.node_id;
   if (id === undefined || !callers.some(({ node_id: other }) => other === id)) return undefined;
   return readRecord(context, 'node', [id]);
 }
 
 async function unknownService(context: OpContext, name: string): Promise<string> {
-  const near = nearest(name, (await listKind(context, 'service')).flatMap(idsOfFound));
+  const near = nearest(name, (await listKind(context, 'service')).flatMap(keyIdsOf));
   return `${context.stacks ? 'your stacks have' : 'there is'} no service ${name}${near ? `; did you mean ${near}?` : ''}`;
 }

@@ -1,11 +1,12 @@
 // Reads the calls that nodes have reported, and suggests policies for them.
-import type { ClusterMeta, MTLSPolicy, Service, ServiceInstance } from '#model/core/generated.ts';
+import type { ClusterMeta, MTLSPolicy, ServiceInstance } from '#model/core/generated.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { type Suggestions, suggestPolicies } from '#plan/network/policies/suggested-policies.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, idsOfFound, listKind, readRecords } from '#ops/store/read.ts';
+import { listKind, readRecords } from '#ops/store/read.ts';
 import { documentKind } from '#ops/store/kinds.ts';
 import { readMeta } from './meta.ts';
+import { recordsIn, keyIdsOf } from '#plan/core/entries.ts';
 
 /** The result of `suggestMissingPolicies`. */
 export interface SuggestedPolicies {
@@ -45,18 +46,13 @@ export async function readSuggestions(
     readRecords(context, 'instance'),
     listKind(context, 'service'),
   ]);
-  const meshed = new Set(
-    services.flatMap((found) => {
-      const service = entryOf(found)?.record as Service | undefined;
-      return service && meshModeOf(service) === 'agent' ? [service.name] : [];
-    }),
-  );
+  const meshed = new Set(recordsIn(services).flatMap((service) => (meshModeOf(service) === 'agent' ? service.name : [])));
   return suggestPolicies({
     nowMs: context.clock.now(),
     environment,
     policies,
     reports,
-    services: new Set(services.map((found) => idsOfFound(found)[0] ?? '')),
+    services: new Set(services.map((found) => keyIdsOf(found)[0] ?? '')),
     places: placesOf(instances.filter(({ service }) => meshed.has(service))),
   });
 }

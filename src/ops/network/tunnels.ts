@@ -6,9 +6,10 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseIds } from '#ops/store/kinds.ts';
-import { checkExists, findRecords, idsOfFound, listKind, notFound, readOne, readRecord } from '#ops/store/read.ts';
+import { checkExists, findRecords, listKind, notFound, readOne, readRecord } from '#ops/store/read.ts';
 import { chooseInstance, isReady } from '#plan/network/tunnels/target.ts';
 import type { Agents } from '#ops/core/agents.ts';
+import { keyIdsOf } from '#plan/core/entries.ts';
 
 /** Where tunnels lead. */
 export interface TunnelDestination {
@@ -60,12 +61,12 @@ async function destinationOf(context: OpContext, text: string): Promise<TunnelDe
     const [service = ''] = ids;
     if (await readOne(context, 'service', ids)) return { service };
     const instances = isPlain ? await listKind(context, 'instance') : [];
-    const found = instances.map(idsOfFound).find((one) => one[1] === text);
+    const found = instances.map(keyIdsOf).find((one) => one[1] === text);
     if (found?.[0] === undefined) throw notFound(context, 'service', ids, await listKind(context, 'service'));
     return { service: found[0], instance: text };
   }
   const { found, one } = await findRecords(context, 'instance', parseIds('instance', text));
-  const [service = '', instance = ''] = found[0] ? idsOfFound(found[0]) : [];
+  const [service = '', instance = ''] = found[0] ? keyIdsOf(found[0]) : [];
   if (one) return { service, instance };
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} names several instances`, { expected: 'SERVICE or INSTANCE' });
 }

@@ -1,11 +1,9 @@
 // Deletes a node and all keys that it has written, revokes its certificates, and revokes tokens and approvals for its id.
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
-import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { CertificateBinding, IssuedCertificate, JoinToken, Node } from '#model/core/generated.ts';
+import type { JoinToken } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { timestamp } from '#model/core/time.ts';
 import { tokenState } from '#plan/nodes/admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/certificates/revocation.ts';
@@ -13,12 +11,13 @@ import type { Write } from '#store/commit.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { commitAudited, type OwnAct, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, type Found, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { type Found, listKind, readEntries, readExisting, readOne } from '#ops/store/read.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
 import { type DrainStarted, startDrain, waitDrained } from './intent.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import type { WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
+import { modRevisionOf, recordsIn, keyAndRevisionOf, recordIn } from '#plan/core/entries.ts';
 
 /** Writes in one transaction; leaves room for their audit records. */
 const mostAtOnce = 100;
@@ -58,8 +57,7 @@ export async function* leaveNode(context: OpContext, input: { node: string; time
 
 async function deleteOnce(context: OpContext, node: string, { force, action }: { force: boolean; action: string }): Promise<NodeDeleted> {
   const { clusterId, store } = context;
-  const found = await readOne(context, 'node', [node]);
-  if (!found) throw notFound(context, 'node', [node], await listKind(context, 'node'));
+  const found = await readExisting(context, 'node', [node]);
   const liveness = keyOf(clusterId, 'liveness', node);
   const alive = (await store.get(liveness)).kv !== undefined;
   if (!force) {
@@ -70,25 +68,22 @@ async function deleteOnce(context: OpContext, node: string, { force, action }: {
   const subject = `node/${node}`;
   const acts: OwnAct[] = [...admissions.acts, { action, subject }];
   if (revocations.length > 0) acts.unshift({ action: 'certificate_revoked', subject, reason: action, count: revocations.length });
-  const writes = [...admissions.writes, ...revocations, ...records, { key: keyOf(clusterId, 'node', node), expect: revisionOf(found) }];
+  const writes = [...admissions.writes, ...revocations, ...records, { key: keyOf(clusterId, 'node', node), expect: modRevisionOf(found) }];
   // Deletes the node's record last, so that the operator can repeat the command after a failure.
   while (writes.length > mostAtOnce)
     await commitAudited(context, { writes: writes.splice(0, mostAtOnce) }, acts.splice(0, acts.length - 1));
   await commitAudited(context, { writes, guards: alive || force ? [] : [{ key: liveness, modRevision: 0 }] }, acts);
   // In a secured store, the controller deletes what the node writes until its permissions end.
   await deleteNodeKeys(store, clusterId, node, [{ key: keyOf(clusterId, 'node', node), modRevision: 0 }]);
-  const warnings = warningsAfter(
-    node,
-    admissions.acts.map((act) => act.subject),
-    alive,
-  );
+  const closed = admissions.acts.map((act) => act.subject);
+  const warnings = warningsAfter(node, closed, alive);
   return { kind: 'node', id: node, action: 'deleted', revoked: revocations.length, ...(warnings.length > 0 && { warnings }) };
 }
 
 /** Writes that revoke the open tokens for this node and delete its approvals. */
 async function admissionsOf(context: OpContext, node: string): Promise<{ writes: Write[]; acts: OwnAct[] }> {
   const { clock } = context;
-  const [tokens, machines] = await Promise.all([listValid(context, 'join-token'), listValid(context, 'waiting-machine')]);
+  const [tokens, machines] = await Promise.all([readEntries(context, 'join-token'), readEntries(context, 'waiting-machine')]);
   const open = tokens.filter(({ record }) => record.node_id === node && tokenState(record, clock.now()) === 'open');
   // A machine that asks again needs a new approval.
   const approved = machines.filter(({ record }) => record.node_id === node && record.decision === 'approved');
@@ -109,43 +104,31 @@ async function admissionsOf(context: OpContext, node: string): Promise<{ writes:
   };
 }
 
-async function listValid<K extends Kind>(context: OpContext, kind: K): Promise<Entry<RecordByKind[K]>[]> {
-  return (await listKind(context, kind)).flatMap((found) => (found.ok ? [found.entry as Entry<RecordByKind[K]>] : []));
-}
-
 /** Writes that revoke all certificates of the node and its services, and delete their records. */
 async function certificatesOf(context: OpContext, node: string): Promise<{ revocations: Write[]; records: Write[] }> {
   const { clock, operator } = context;
   const [binding, all] = await Promise.all([readOne(context, 'node-certificate', [node]), listKind(context, 'issued-certificate')]);
   const issued = all.filter((one) => (one.ok ? one.ids : one.invalid.ids)['node_id'] === node);
-  const recordsOf = <R>(found: readonly Found[]): R[] => found.flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
   const own = binding ? [binding] : [];
   const how = { reason: nodeDeleted, by: operator, atMs: clock.now() };
   const revoked = [
     // The node's own key gets no new certificate. Services can get new ones, because another machine may join under this id.
-    ...revocationsOf({ nodes: recordsOf<CertificateBinding>(own), issued: [] }, { ...how, reissue: false }),
-    ...revocationsOf({ nodes: [], issued: recordsOf<IssuedCertificate>(issued) }, { ...how, reissue: true }),
+    ...revocationsOf({ nodes: recordsIn(own), issued: [] }, { ...how, reissue: false }),
+    ...revocationsOf({ nodes: [], issued: recordsIn(issued) }, { ...how, reissue: true }),
   ];
   return {
     revocations: await revocationWrites(context, revoked),
-    records: [...issued, ...own].map((one) => ({
-      key: one.ok ? one.entry.key : one.invalid.key,
-      expect: revisionOf(one),
-    })),
+    records: [...issued, ...own].map((one) => ({ key: keyAndRevisionOf(one).key, expect: modRevisionOf(one) })),
   };
 }
 
-function refuseInService(node: string, found: Found): void {
-  const record = entryOf(found)?.record as Node | undefined;
+function refuseInService(node: string, found: Found<'node'>): void {
+  const record = recordIn(found);
   if (record && (intentOf(record) === 'draining' || nodeStateOf(record) === 'draining')) return;
   throw new PhotonError('unsupported', 'its agent is running, and can get new instances at any time', {
     where: `node/${node}`,
     next: `Drain and delete it: photoncloud-ctl node leave ${node}; or use --force`,
   });
-}
-
-function revisionOf(found: Found): number {
-  return found.ok ? found.entry.modRevision : found.invalid.modRevision;
 }
 
 /** Returns the warnings after a deletion. `closed`: the tokens and approvals for this id that were revoked. */

@@ -1,7 +1,7 @@
 // Changes the intent of a node: cordoned, draining or active. Ends its suspension.
 // Each change throws `invalid_argument`, `not_found` and `invalid_record`.
 import { intentOf } from '#model/nodes/defaults.ts';
-import type { Move, Node } from '#model/core/generated.ts';
+import type { Node } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { suspended, suspensionOf } from '#plan/store/suspension.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -9,9 +9,9 @@ import { type Changed, changeRecord } from '#ops/store/change.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { drainProgress } from './drain-progress.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { entryOf, listKind, readRecords } from '#ops/store/read.ts';
+import { readEntries, readRecords } from '#ops/store/read.ts';
 import { tableReader } from '#ops/store/snapshot.ts';
-import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
+import { commitWrite } from '#ops/store/audited-commit.ts';
 import { type MoveInput, moveOptionsOf, movePrefixes } from '#ops/moves/moves.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
@@ -55,13 +55,11 @@ export async function drainNode(
     ...(input.leaveData && { leave_data: true }),
     ...(options && { move_options: options }),
   });
-  for (const found of await listKind(context, 'move')) {
-    const entry = entryOf(found);
-    const { from, phase, restore } = (entry?.record ?? {}) as Partial<Move>;
+  for (const { key, modRevision, record } of await readEntries(context, 'move')) {
+    const { from, phase, restore } = record;
     // Without the record of a cancelled restore, `recover` would start it again.
-    if (!entry || restore || from !== started.id || (phase !== 'failed' && phase !== 'cancelled')) continue;
-    const write = { key: entry.key, expect: entry.modRevision };
-    await commitAudited(context, { writes: [write] }, [changeOf(context, write, JSON.stringify(entry.record))]);
+    if (restore || from !== started.id || (phase !== 'failed' && phase !== 'cancelled')) continue;
+    await commitWrite(context, { key, expect: modRevision }, JSON.stringify(record));
   }
   return started;
 }

@@ -11,8 +11,9 @@ import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { type Changed, readValid, validated } from '#ops/store/change.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { grantFields, type NewNodeOptions, readClaimedNode, refuseIgnoredOptions } from '#ops/certificates/join-target.ts';
-import { entryOf, listKind, printable } from '#ops/store/read.ts';
+import { listKind, printable } from '#ops/store/read.ts';
 import { idOf } from '#ops/store/kinds.ts';
+import { recordIn } from '#plan/core/entries.ts';
 
 /**
  * Returns the documents of the machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only
@@ -24,7 +25,7 @@ export async function listPendingMachines(
   { match }: { match?: string | undefined },
 ): Promise<Record<string, unknown>[]> {
   const pending = (await listKind(context, 'waiting-machine')).filter((found) => {
-    const machine = entryOf(found)?.record as WaitingMachine | undefined;
+    const machine = recordIn(found);
     const canJoin = machine?.decision !== 'rejected' && (machine?.used ?? []).length === 0;
     return canJoin && (match === undefined || (machine !== undefined && isMachine(machine, match)));
   });

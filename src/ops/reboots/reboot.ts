@@ -6,7 +6,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { readSystems } from '#ops/explain/doctor/nodes.ts';
 import { changeRecord, readValid, validated } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { checkExists, idsOfFound, listKind, readOne } from '#ops/store/read.ts';
+import { checkExists, listKind, readOne } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows, type Row } from '#ops/store/wait-rows.ts';
@@ -15,9 +15,10 @@ import { planReboot, type RebootPlan, refuseOtherReboot } from '#plan/reboots/pl
 import type { RollingReboot } from '#model/core/generated.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { changeOf, commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
+import { commitWrite, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import { validIn } from '#ops/store/mirrored-records.ts';
+import { mirroredEntry } from '#ops/store/mirrored-records.ts';
+import { keyIdsOf } from '#plan/core/entries.ts';
 
 /**
  * Returns the steps for `startReboot`: of the named nodes, or else of all. `machine`: the id of the caller's machine, which comes last.
@@ -29,7 +30,7 @@ export async function previewReboot(
   input: { nodes?: readonly string[] | undefined; ifRequired?: boolean | undefined; machine?: string | undefined },
 ): Promise<RebootPlan> {
   await checkExists(context);
-  const ids = [...new Set(input.nodes?.map((node) => idOf('node', node)) ?? (await listKind(context, 'node')).flatMap(idsOfFound))];
+  const ids = [...new Set(input.nodes?.map((node) => idOf('node', node)) ?? (await listKind(context, 'node')).flatMap(keyIdsOf))];
   const systems = input.ifRequired ? await readSystems(context, ids) : undefined;
   const voters = await context.inspector?.voters();
   const { snapshot } = await readSnapshot(context);
@@ -56,7 +57,7 @@ export function startReboot(context: OpContext, { steps, timeoutMs }: RebootInpu
     const { tables } = (await readSnapshot(context)).snapshot;
     refuseOtherReboot(tables, steps);
     const write = { key, expect: (tables.reboot ?? tables.invalid.get(key))?.modRevision ?? 0, value: encodeRecord(record) };
-    await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]);
+    await commitWrite(context, write);
   });
 }
 
@@ -77,7 +78,7 @@ export async function* waitRebooted(context: OpContext, { steps, timeoutMs }: Re
   const shown = steps.map(({ node_id: name }): Progress & { name: string } => ({ name, state: 'waiting', text: 'queued' }));
   const last: { run?: RollingReboot | undefined } = {};
   for (const [at, step] of steps.entries()) {
-    const evaluate: Row['evaluate'] = (mirror) => progressOf((last.run = validIn(clusterId, 'reboot', mirror.get(key))[0]?.record), step);
+    const evaluate: Row['evaluate'] = (mirror) => progressOf((last.run = mirroredEntry(clusterId, mirror, 'reboot')?.record), step);
     const rows = [{ name: step.node_id, about: `node/${step.node_id}`, evaluate }];
     const wait = waitRows(context, { rows, watched: [key] }, Math.min(timeoutMs + marginMs, forEverMs));
     try {

@@ -16,12 +16,13 @@ import { writeWithGrant } from '#ops/write/with-grant.ts';
 import type { Changed } from '#ops/store/change.ts';
 import { describeDifference, type Difference, differences } from '#ops/store/differences.ts';
 import { nameOf, parseWholeIds, writableKind } from '#ops/store/kinds.ts';
-import { documentOf, entryOf, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { documentOf, readExisting } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import { pinVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { updateRecord } from '#store/update.ts';
 import { completed } from '#ops/write/field-ownership.ts';
 import type { Source } from '#ops/write/manifest.ts';
+import { keyAndRevisionOf, entryIn } from '#plan/core/entries.ts';
 
 /** The record to edit. */
 export interface EditTarget {
@@ -59,12 +60,11 @@ function parseTarget({ force, id, kind: name }: EditTarget): { kind: Kind; ids: 
  */
 export async function readForEdit(context: OpContext, target: EditTarget): Promise<Editable> {
   const { kind, ids } = parseTarget(target);
-  const found = await readOne(context, kind, ids);
-  if (!found) throw notFound(context, kind, ids, await listKind(context, kind));
-  const { key, modRevision } = found.ok ? found.entry : found.invalid;
+  const found = await readExisting(context, kind, ids);
+  const { key, modRevision } = keyAndRevisionOf(found);
   await testWrite(context.store, [key]);
   const common = { kind, id: ids.join('/'), mod_revision: modRevision };
-  const entry = entryOf(found);
+  const entry = entryIn(found);
   if (entry) {
     const { mod_revision: _revision, ...document } = documentOf(kind, entry);
     return { ...common, base: entry.record, document };

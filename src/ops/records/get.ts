@@ -1,11 +1,11 @@
 // Lists the records of a kind, valid or not.
-import type { Service } from '#model/core/generated.ts';
 import { idFields } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import type { UnknownField } from '#model/core/problem.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { isJobName, kindOf, parseIds } from '#ops/store/kinds.ts';
-import { checkExists, entryOf, findRecords, type Found, idsOfFound, kindOfFound, listKind, printable } from '#ops/store/read.ts';
+import { checkExists, findRecords, type Found, listKind, printable } from '#ops/store/read.ts';
+import { keyAndRevisionOf, entryIn, entryKindOf, keyIdsOf } from '#plan/core/entries.ts';
 
 /** `kind`: a name or alias of a kind. Each of `ids` is a whole id, or its first parts; without any, all records are selected. */
 export interface Selection {
@@ -30,11 +30,11 @@ export interface ListedRecord {
 
 /** Returns a stored record as operations return it. */
 export function listed(found: Found): ListedRecord {
-  const { key } = found.ok ? found.entry : found.invalid;
-  const { lease = '0', unknown = [] } = entryOf(found) ?? {};
+  const { key } = keyAndRevisionOf(found);
+  const { lease = '0', unknown = [] } = entryIn(found) ?? {};
   return {
-    kind: kindOfFound(found),
-    id: idsOfFound(found).join('/'),
+    kind: entryKindOf(found),
+    id: keyIdsOf(found).join('/'),
     key,
     valid: found.ok,
     ...(lease !== '0' && { lease }),
@@ -52,7 +52,7 @@ export async function listRecords(context: OpContext, { kind: name, ids = [] }: 
 }
 
 function isJob(found: Found): boolean {
-  return (entryOf(found)?.record as Service | undefined)?.kind === 'job';
+  return found.ok && found.kind === 'service' && found.entry.record.kind === 'job';
 }
 
 /** The result of `getRecords`. */

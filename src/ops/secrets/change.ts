@@ -1,7 +1,6 @@
 // Stores values of secrets, and writes their versions into the services that use them.
 // Guarantees: checks all services and their grants before it stores a value. The same call again completes an interrupted one.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import {
   isOfDeployment,
@@ -13,7 +12,7 @@ import {
   type SecretVersionId,
 } from '#model/secrets/secrets.ts';
 import { type Change, type PlannedChange, grantSubject } from '#ops/write/change.ts';
-import type { Manifest } from '#ops/write/manifest.ts';
+import { type Manifest, manifestOf } from '#ops/write/manifest.ts';
 import { type Preview, previewChanges } from '#ops/write/preview.ts';
 import { planChanges, writeChanges } from '#ops/write/write.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -21,7 +20,7 @@ import { confirmedGrants } from '#ops/write/grants.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { differences } from '#ops/store/differences.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { entryOf, listKind, readOne } from '#ops/store/read.ts';
+import { readEntries, readRecord } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
@@ -54,14 +53,11 @@ export async function planSecrets(
   );
   const supplied = values.map(({ name, scope, version }) => ({ scope, name, version }));
   const next = new Map(supplied.map((one) => [secretKey(one), one.version]));
-  const users = (await listKind(context, 'service')).flatMap((found): Manifest[] => {
-    const { key = '', modRevision: readAt = 0, record } = entryOf(found) ?? {};
-    const service = record as Service | undefined;
-    if (!service || isOneOff(service) || manifests.some((one) => one.key === key)) return [];
+  const users = (await readEntries(context, 'service')).flatMap(({ key, modRevision: readAt, record: service }): Manifest[] => {
+    if (isOneOff(service) || manifests.some((one) => one.key === key)) return [];
     if (!secretsOf(service).some((used) => next.has(secretKey(used)))) return [];
-    const name = nameOf('service', [service.name]);
     const updated = withVersions(service, (used) => next.get(secretKey(used)));
-    return [{ kind: 'service', ids: [service.name], key, name, where: name, record: updated, readAt, isStored: true }];
+    return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isStored: true }];
   });
   const [given, others] = [
     await planChanges(context, manifests, { supplied }),
@@ -71,8 +67,7 @@ export async function planSecrets(
 }
 
 async function currentVersion(context: OpContext, { name, scope }: SecretId): Promise<string | undefined> {
-  const found = await readOne(context, 'secret', [scope, name]);
-  return found?.ok && found.kind === 'secret' ? found.entry.record.versions[0]?.version : undefined;
+  return (await readRecord(context, 'secret', [scope, name]))?.versions[0]?.version;
 }
 
 /** Returns a secret as the results of operations name it. */

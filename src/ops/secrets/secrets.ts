@@ -16,8 +16,8 @@ import {
 } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
-import { readValid } from '#ops/store/change.ts';
-import { checkExists, entryOf, listKind, readOne, readRecords } from '#ops/store/read.ts';
+import { hasSecret, readValid } from '#ops/store/change.ts';
+import { checkExists, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { routeSecretsOf, secretsOf } from '#plan/secrets/used.ts';
 import { findUsers } from '#store/secrets/uses.ts';
@@ -41,7 +41,7 @@ export type Effect = 'restart' | 'paused' | 'signal' | 'file' | 'later';
 export async function setSecret(context: SecretsContext, input: SetInput): Promise<(Written & { effect?: Effect })[]> {
   const id = parseSecretId(input);
   await checkExists(context);
-  if (input.isNew && (await readOne(context, 'secret', [id.scope, id.name])))
+  if (input.isNew && (await hasSecret(context, id)))
     throw new PhotonError('already_exists', 'exists already', {
       where: secretTitle(id),
       next: `To change it: ${secretCommand('set', id)}`,
@@ -96,11 +96,10 @@ async function readUses(context: OpContext): Promise<(id: SecretId, version?: st
 /** Returns the secrets that services can use; with `stack`, only its own. Needs no controller. @role viewer for stacks */
 export async function listSecrets(context: OpContext, { stack: only }: Pick<SecretName, 'stack'>): Promise<ListedSecret[]> {
   await checkExists(context);
-  const [found, servicesOf] = await Promise.all([listKind(context, 'secret'), readUses(context)]);
-  return found.flatMap((one) => {
-    const secret = entryOf(one)?.record as Secret | undefined;
-    const [current] = secret?.versions ?? [];
-    if (!secret || !current || !isServiceSecret(secret) || (only !== undefined && secret.scope !== only)) return [];
+  const [found, servicesOf] = await Promise.all([readRecords(context, 'secret'), readUses(context)]);
+  return found.flatMap((secret) => {
+    const [current] = secret.versions;
+    if (!current || !isServiceSecret(secret) || (only !== undefined && secret.scope !== only)) return [];
     const stack = stackOfScope(secret.scope);
     return { name: secret.name, ...(stack !== undefined && { stack }), ...current, services: servicesOf(secret) };
   });
@@ -109,7 +108,7 @@ export async function listSecrets(context: OpContext, { stack: only }: Pick<Secr
 /** Returns the kept versions of a secret, the current one first. Needs no controller. Throws `not_found`. @role viewer for stacks */
 export async function secretHistory(context: OpContext, input: SecretName): Promise<ListedVersion[]> {
   const id = parseSecretId(input);
-  if (!(await readOne(context, 'secret', [id.scope, id.name])))
+  if (!(await hasSecret(context, id)))
     throw new PhotonError('not_found', 'does not exist', { where: secretTitle(id), next: 'List the secrets: photoncloud-ctl secret list' });
   const [{ record }, servicesOf] = await Promise.all([readValid(context, 'secret', [id.scope, id.name]), readUses(context)]);
   return record.versions.map((one) => ({ ...one, services: servicesOf(id, one.version) }));

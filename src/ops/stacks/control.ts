@@ -8,7 +8,6 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted, confirmedGrants } from '#ops/write/grants.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { type Changed, changeRecord } from '#ops/store/change.ts';
-import { entryOf } from '#ops/store/read.ts';
 import { pausedError, restartService, rolloutHistory, type Undone, undoRollout, undoTarget, withRevision } from '#ops/apps/rollouts.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { showSecret } from '#ops/secrets/secrets.ts';
@@ -20,6 +19,7 @@ import { servicesNamed } from '#plan/stacks/short-names.ts';
 import { withStoppedDependencies } from '#plan/stacks/start.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { findStack } from './records.ts';
+import { recordsIn } from '#plan/core/entries.ts';
 
 /** A stack, or some of its services. */
 export interface StackPart {
@@ -30,7 +30,7 @@ export interface StackPart {
 
 /** Returns the records of these services and jobs. @role viewer for stacks */
 export async function* selectServices(context: OpContext, { services = [], stack }: StackPart): AsyncGenerator<MessageEvent, Service[]> {
-  const all = (yield* findStack(context, stack)).services.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? []);
+  const all = recordsIn((yield* findStack(context, stack)).services);
   const named = services.flatMap((name) => {
     const found = servicesNamed(all, name);
     if (found.length > 0) return found;

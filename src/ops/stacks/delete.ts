@@ -1,17 +1,18 @@
 // Deletes the services, jobs and policies of a stack. Its data and the secrets of people stay; those of its deployments stay with the data.
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service, Volume } from '#model/core/generated.ts';
+import type { Volume } from '#model/core/generated.ts';
 import { isOfDeployment } from '#model/secrets/secrets.ts';
 import { refuseServerInUse } from '#ops/write/database-guards.ts';
 import { deleteFound } from '#ops/write/delete.ts';
-import { entryOf, idsOfFound, readRecords } from '#ops/store/read.ts';
+import { readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { builtImagesOf } from '#plan/stacks/built-images.ts';
 import type { StackEvent } from './events.ts';
 import { findStack } from './records.ts';
 import { deleteUnused, secretNames } from './secrets.ts';
+import { keyIdsOf, recordsIn } from '#plan/core/entries.ts';
 
 /** Data of a deleted service that stays on a node; `id` is `SERVICE/SLOT`. */
 export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
@@ -30,7 +31,7 @@ export async function* deleteStack(
   { force, stack }: { stack: string; force?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
   const { policies, services } = yield* findStack(context, stack);
-  const names = services.map((one) => idsOfFound(one)[0] ?? '');
+  const names = services.map((one) => keyIdsOf(one)[0] ?? '');
   // Even with `force`: it confirms only the deletion of this stack.
   await refuseServerInUse(context, names);
   if (force !== true)
@@ -48,7 +49,7 @@ export async function* deleteStack(
   const volumes = await readRecords(context, 'volume');
   const kept = volumes.filter(({ service }) => names.includes(service));
   if (kept.length > 0) for (const message of describeData(kept)) yield { type: 'note', message };
-  const built = [...builtImagesOf(services.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? [])).keys()];
+  const built = [...builtImagesOf(recordsIn(services)).keys()];
   if (built.length > 0) yield { type: 'note', message: `To deploy the stack again, add --build, for ${built.join(', ')}` };
   const shared = sharedWithOthers(kept, volumes);
   if (shared.length > 0) yield { type: 'warning', message: `Do not delete what other services use too: ${shared.join('; ')}` };

@@ -22,7 +22,7 @@ import { ensureRun, runRows } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/store/change.ts';
 import { deleteFound } from '#ops/write/delete.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
-import { checkExists, entryOf, type Found, listKind } from '#ops/store/read.ts';
+import { checkExists, readRecords } from '#ops/store/read.ts';
 import { isComplete, type Written } from '#ops/store/written.ts';
 import { currentRevision } from '#ops/apps/rollouts.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -48,6 +48,7 @@ import { planPulls } from './pulls.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
 import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
+import { recordsIn, recordIn } from '#plan/core/entries.ts';
 
 /** The input of `deployStack` and `diffStack`. */
 export interface DeployInput extends Consent, DataChoice {
@@ -74,12 +75,12 @@ async function* planStack(
   await checkExists(context);
   const { environment } = (await readValid(context, 'cluster', [])).record;
   const present = yield* readStack(context, stack);
-  const services = recordsOf<Service>(present.services);
+  const services = recordsIn(present.services);
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
   let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
   let ofData: LeftFacts | undefined;
-  const others = recordsOf<Service>(await listKind(context, 'service')).filter((one) => one.stack !== stack);
+  const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
   const converted = yield* convertRecords(context, { bundle, stack, environment }, services, async function* (first) {
     const { project, relative, services: desired } = first;
     const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn };
@@ -131,7 +132,7 @@ async function* planStack(
     placed,
     secrets,
     writeShared,
-    left: leftoversOf({ services, policies: recordsOf(present.policies) }, desired, { prune: prune === true }),
+    left: leftoversOf({ services, policies: recordsIn(present.policies) }, desired, { prune: prune === true }),
   };
 }
 
@@ -165,36 +166,27 @@ export async function* deployStack(
   refuseUnseenImages(changes, grants, Object.values(built));
   refuseUnsent(input.stack, grants, placed);
   yield { type: 'planned', changes: changes.map(plannedOf) };
+  const services = changes.filter(isService).map(({ record }) => record as Service);
   if (Object.keys(built).length > 0) {
     if (!('findImage' in context)) throw new PhotonError('unsupported', 'the bundle has built images, but the caller cannot send images');
-    yield* sendBuiltImages(
-      context,
-      built,
-      changes.filter(isService).map(({ record }) => record as Service),
-    );
+    yield* sendBuiltImages(context, built, services);
   }
   yield* sendDirectories(context, placed.transfers);
   // Before the write: a secret that another deployment adds meanwhile is not unused.
   const others = (await secretNames(context, input.stack)).filter((name) => !secrets.some((one) => one.name === name));
   await writeShared();
   await putSecrets(context, input.stack, secrets);
-  const written = yield* write(context, await withLastUpdate(context, changes, recordsOf(present.services)), options, grants);
+  const written = yield* write(context, await withLastUpdate(context, changes, recordsIn(present.services)), options, grants);
   if (!isComplete(written)) return written;
-  for (const { name, run } of changes.filter(isService).map(({ record }) => record as Service))
+  for (const { name, run } of services)
     if (run?.publish) yield { type: 'note', message: `${name} publishes ${describePublished(run).join(', ')}` };
   const prune = input.prune === true;
   if (!prune) for (const message of describeLeftovers(left, toPrune)) yield { type: 'warning', message };
   const unused = new Set<AnyRecord | undefined>([...(prune ? left.services : []), ...left.policies]);
-  const found = [...present.services, ...present.policies].filter((one) => unused.has(entryOf(one)?.record));
+  const found = [...present.services, ...present.policies].filter((one) => unused.has(recordIn(one)));
   const records = await Promise.all(found.map((one) => deleteFound(context, one)));
-  records.push(
-    ...(yield* deleteUnused(
-      context,
-      input.stack,
-      others,
-      present.services.filter((one) => found.includes(one)),
-    )),
-  );
+  const pruned = present.services.filter((one) => found.includes(one));
+  records.push(...(yield* deleteUnused(context, input.stack, others, pruned)));
   yield { type: 'deleted', records };
   return [...written, ...records];
 }
@@ -209,7 +201,7 @@ export async function* pullStack(
   { services = [], stack, ...consent }: StackPart & Consent,
 ): AsyncGenerator<StackEvent, Written[]> {
   const selected = yield* selectServices(context, { stack, services });
-  const present = recordsOf<Service>((yield* readStack(context, stack)).services);
+  const present = recordsIn((yield* readStack(context, stack)).services);
   for (const { name } of selected.filter((one) => registryTagOf(one) === undefined && !isOfDatabase(one)))
     yield { type: 'note', message: `service/${name} stays as it is: its image is not the tag of a registry` };
   const tagged = selected.filter((one) => registryTagOf(one) !== undefined);
@@ -256,10 +248,6 @@ function grantOptionsOf(input: DeployInput, left: Leftovers): GrantOptions {
 
 const isService = ({ manifest }: Change): boolean => manifest.kind === 'service';
 const isJob = (change: Change): boolean => isService(change) && (change.record as Service).kind === 'job';
-
-function recordsOf<R>(found: readonly Found[]): R[] {
-  return found.flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
-}
 
 function refuseForeign(stack: string, changes: readonly Change[]): void {
   const ownerOf = ({ base }: Change): string | undefined => (base as Service | MTLSPolicy | undefined)?.stack;

@@ -1,20 +1,21 @@
 // Finds a place for each relative path of a stack, and sends local directories to the nodes.
 // Guarantees: reads no directory for a new writable volume while a local container may write to it. Sends only to nodes that may run a
 // service with the directory.
+import PQueue from 'p-queue';
 import type { VolumeArchive } from '#api/agent-protocol.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Volume } from '#model/core/generated.ts';
 import { type AgentsContext, withAgents } from '#ops/core/agents.ts';
 import type { GrantChange } from '#ops/write/grants.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { listKind } from '#ops/store/read.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { isWithin } from '#model/core/path.ts';
 import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/places.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
+import { recordsIn } from '#plan/core/entries.ts';
 
 /** The directories and files of the machine with the compose files, by absolute path. */
 export interface LocalDirectories {
@@ -99,7 +100,7 @@ export async function readFacts(
     });
   return {
     nodes: await records.valid('node'),
-    volumes: volumes.flatMap((found) => (entryOf(found)?.record as Volume | undefined) ?? []),
+    volumes: recordsIn(volumes),
     grants: await records.valid('grant'),
     mayGrant: await records.mayGrant(),
   };
@@ -147,14 +148,11 @@ export async function* sendDirectories(context: StackContext, transfers: readonl
   for (const { archive, name, nodes, path } of transfers) {
     const problems = await withAgents(context, async (agents) => {
       const found: string[] = [];
-      const queue = [...nodes];
-      const work = async (): Promise<void> => {
-        for (let node = queue.shift(); node !== undefined; node = queue.shift())
-          await agents
-            .sendArchive(node, archive, () => context.directories.read(path), context.signal)
-            .catch((thrown: unknown) => void found.push(`${node}: ${asPhotonError(thrown).message}`));
-      };
-      await Promise.all(Array.from({ length: nodesAtOnce }, work));
+      const send = (node: string) => () =>
+        agents
+          .sendArchive(node, archive, () => context.directories.read(path), context.signal)
+          .catch((thrown: unknown) => void found.push(`${node}: ${asPhotonError(thrown).message}`));
+      await new PQueue({ concurrency: nodesAtOnce }).addAll(nodes.map(send));
       return found.sort();
     });
     for (const problem of problems)

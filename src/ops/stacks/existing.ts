@@ -1,16 +1,14 @@
 // Asks the nodes for data that the services of a stack already have there, as from Docker Compose.
 // Guarantees: writes no record. A user who may not grant learns only whether a node has a project with the name of the stack.
-import PQueue from 'p-queue';
 import { driverOfRun } from '#model/core/drivers.ts';
-import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
-import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import { type Agents, type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import { decideExisting, type Existing, type ExistingFacts, hasRun, ignoring, refusal, searchFor } from '#plan/stacks/existing.ts';
 
-const answerMs = 45_000;
-const nodesAtOnce = 32;
+const limits = { limitMs: 45_000, atOnce: 32 };
 
 /** Returns the data that the services get. Throws `invalid_argument` as `warningsFor` and `decideExisting`. */
 export async function findExisting(context: AgentsContext, facts: ExistingFacts): Promise<Existing & { warnings: string[] }> {
@@ -46,17 +44,9 @@ async function askAll<T>(
   nodes: readonly Node[],
   ask: (agents: Agents, nodeId: string, signal: AbortSignal) => Promise<T>,
 ): Promise<{ answers: Map<string, T>; errors: Map<string, PhotonError> }> {
-  const [answers, errors] = [new Map<string, T>(), new Map<string, PhotonError>()];
-  if (nodes.length === 0) return { answers, errors };
-  const askOne = (agents: Agents, id: string): Promise<unknown> =>
-    withTimeLimit(context, answerMs, (signal) => ask(agents, id, signal)).then(
-      (answer) => answers.set(id, answer),
-      (thrown: unknown) => errors.set(id, asPhotonError(thrown)),
-    );
-  await withAgents(context, (agents) =>
-    new PQueue({ concurrency: nodesAtOnce }).addAll(nodes.map((node) => () => askOne(agents, node.node_id))),
-  );
-  return { answers, errors };
+  if (nodes.length === 0) return { answers: new Map(), errors: new Map() };
+  const ids = nodes.map(({ node_id: id }) => id);
+  return withAgents(context, (agents) => askEachNode(context, ids, limits, (id, signal) => ask(agents, id, signal)));
 }
 
 /** Returns a warning for each node without an answer. Throws `invalid_argument` if the answer is needed, and the node can give it later. */

@@ -1,10 +1,10 @@
 // Shows the state of stacks.
-import type { Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, listKind } from '#ops/store/read.ts';
+import { listKind } from '#ops/store/read.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { findStack, servicesByStack } from './records.ts';
 import { readStates, type ServiceState } from './state.ts';
+import { recordsIn, recordIn } from '#plan/core/entries.ts';
 
 /** A stack with the state of its services. */
 export interface StackSummary {
@@ -43,10 +43,10 @@ export interface ServiceSummary extends ServiceState {
 
 /** Returns the state of all valid services and jobs, or of those with this stack or name. @role viewer for stacks */
 export async function listServices(context: OpContext, only: { stack?: string; service?: string }): Promise<ServiceSummary[]> {
-  const records = new Map<string, Service>();
-  const found = (await listKind(context, 'service')).filter((one) => {
-    const record = entryOf(one)?.record as Service | undefined;
-    if (record) records.set(record.name, record);
+  const all = await listKind(context, 'service');
+  const records = new Map(recordsIn(all).map((record) => [record.name, record]));
+  const found = all.filter((one) => {
+    const record = recordIn(one);
     return record && (only.stack ?? record.stack) === record.stack && (only.service ?? record.name) === record.name;
   });
   return (await readStates(context, found)).map((state) => {

@@ -1,27 +1,27 @@
 // The records of stacks, as the store has them.
 import { PhotonError } from '#model/core/errors.ts';
-import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkExists, entryOf, type Found, idsOfFound, listKind } from '#ops/store/read.ts';
+import { checkExists, type Found, listKind } from '#ops/store/read.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
+import { recordIn, keyIdsOf } from '#plan/core/entries.ts';
 
 /** The valid records of one stack. */
 export interface StackRecords {
-  services: Found[];
+  services: Found<'service'>[];
   /** With those that let other stacks call its services. */
-  policies: Found[];
+  policies: Found<'policy'>[];
 }
 
-function stackOf(found: Found): string | undefined {
-  return (entryOf(found)?.record as Service | MTLSPolicy | undefined)?.stack;
+function stackOf(found: Found<'service' | 'policy'>): string | undefined {
+  return recordIn(found)?.stack;
 }
 
 /** Returns the services of each stack. Throws `invalid_argument` if the cluster does not exist. */
-export async function servicesByStack(context: OpContext): Promise<Map<string, Found[]>> {
+export async function servicesByStack(context: OpContext): Promise<Map<string, Found<'service'>[]>> {
   const services = await listKind(context, 'service');
   if (services.length === 0) await checkExists(context);
-  const stacks = new Map<string, Found[]>();
+  const stacks = new Map<string, Found<'service'>[]>();
   for (const one of services) {
     const stack = stackOf(one);
     if (stack !== undefined) stacks.set(stack, [...(stacks.get(stack) ?? []), one]);
@@ -33,17 +33,16 @@ export async function servicesByStack(context: OpContext): Promise<Map<string, F
 export async function* readStack(context: OpContext, name: string): AsyncGenerator<MessageEvent, StackRecords> {
   const [services, policies] = await Promise.all([listKind(context, 'service'), listKind(context, 'policy')]);
   for (const one of services) {
-    const [id = ''] = idsOfFound(one);
+    const [id = ''] = keyIdsOf(one);
     if (!one.ok && id.startsWith(`${name}-`))
       yield {
         type: 'warning',
         message: `service/${id} is left out, because its record is invalid; to fix it: photoncloud-ctl edit service ${id}`,
       };
   }
-  const ofStack = (found: Found): boolean => stackOf(found) === name;
-  const own = new Set(services.filter(ofStack).map((one) => idsOfFound(one)[0]));
-  const leadsHere = (found: Found): boolean =>
-    stackOf(found) !== undefined && own.has((entryOf(found)?.record as MTLSPolicy | undefined)?.target_service);
+  const ofStack = (found: Found<'service' | 'policy'>): boolean => stackOf(found) === name;
+  const own = new Set(services.filter(ofStack).map((one) => keyIdsOf(one)[0]));
+  const leadsHere = (found: Found<'policy'>): boolean => stackOf(found) !== undefined && own.has(recordIn(found)?.target_service);
   return { services: services.filter(ofStack), policies: policies.filter((one) => ofStack(one) || leadsHere(one)) };
 }
 

@@ -2,7 +2,7 @@
 // Guarantees: needs a controller only for a stack that has some. Never writes or deletes a secret that a person created.
 import type { Conversion } from '#compose/convert.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Secret, Service } from '#model/core/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import {
   deploymentSecretName,
   encodeVariables,
@@ -12,13 +12,14 @@ import {
   type SecretVersionId,
 } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, type Found, idsOfFound, listKind } from '#ops/store/read.ts';
+import { type Found, listKind, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { recordOfSecret } from '#ops/secrets/change.ts';
 import { type Secrets, type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { keepsData } from '#plan/secrets/used.ts';
 import { findUsers } from '#store/secrets/uses.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
+import { keyIdsOf, recordsIn } from '#plan/core/entries.ts';
 
 /** A value, and the version that it has or will get. */
 export type PlannedSecret = SecretContent & SecretVersionId;
@@ -71,7 +72,7 @@ function withController<R>(context: SecretsContext, stack: string, use: (port: S
 
 /** Returns the names of the stack's secrets. */
 export async function secretNames(context: OpContext, stack: string): Promise<string[]> {
-  return (await listKind(context, 'secret', [stack])).flatMap((one) => (entryOf(one)?.record as Secret | undefined)?.name ?? []);
+  return (await readRecords(context, 'secret', [stack])).map(({ name }) => name);
 }
 
 /**
@@ -82,16 +83,15 @@ export async function* deleteUnused(
   context: SecretsContext,
   scope: string,
   names: readonly string[],
-  services: readonly Found[],
+  services: readonly Found<'service'>[],
 ): AsyncGenerator<MessageEvent, Written[]> {
   const own = names.filter(isOfDeployment);
   const users = await findUsers(context, scope, own);
   const unused = own.filter((name) => !users.some((user) => user.name === name));
   if (unused.length === 0) return [];
-  const servicesOf = async (kind: 'service' | 'volume') => (await listKind(context, kind)).map((one) => idsOfFound(one)[0] ?? '');
+  const servicesOf = async (kind: 'service' | 'volume') => (await listKind(context, kind)).map((one) => keyIdsOf(one)[0] ?? '');
   const [existing, withVolume] = await Promise.all([servicesOf('service'), servicesOf('volume')]);
-  const ended = services.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? []);
-  if (keepsData(scope, { deleted: ended, existing, withVolume })) {
+  if (keepsData(scope, { deleted: recordsIn(services), existing, withVolume })) {
     const message = 'The passwords of the compose file stay with the data of deleted services; secret show prints them. To delete them:';
     yield { type: 'note', message };
     for (const name of unused) yield { type: 'note', message: `  ${secretCommand('delete', { scope, name })}` };

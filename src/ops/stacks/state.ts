@@ -11,7 +11,9 @@ import { obstaclesOf, progressOf } from '#plan/apps/rollouts/progress.ts';
 import { runProgress } from '#plan/jobs/progress.ts';
 import { readEndpoints } from '#ops/network/endpoints.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, type Found, idsOfFound, listKind } from '#ops/store/read.ts';
+import { type Found, listKind } from '#ops/store/read.ts';
+import { entryIn, recordsIn, keyIdsOf } from '#plan/core/entries.ts';
+import type { Kind } from '#model/core/kinds.ts';
 
 /** The state of one service or job. */
 export interface ServiceState {
@@ -29,7 +31,7 @@ export interface ServiceState {
 }
 
 /** Returns the states of the valid services, in the same order, without the jobs of `run`. */
-export async function readStates(context: OpContext, services: readonly Found[]): Promise<ServiceState[]> {
+export async function readStates(context: OpContext, services: readonly Found<'service'>[]): Promise<ServiceState[]> {
   const [statuses, instances, runs, nodes, endpoints] = await Promise.all([
     byService(context, 'service-status'),
     byService(context, 'instance'),
@@ -38,16 +40,13 @@ export async function readStates(context: OpContext, services: readonly Found[])
     readEndpoints(context),
   ]);
   return services.flatMap((found) => {
-    const entry = entryOf(found) as Entry<Service> | undefined;
+    const entry = entryIn(found);
     if (!entry || isOneOff(entry.record)) return [];
-    const own = (all: ByService): Found[] => all.get(entry.record.name) ?? [];
-    const valid = <R>(all: ByService): R[] => own(all).flatMap((one) => (entryOf(one)?.record as R | undefined) ?? []);
-    if (entry.record.kind === 'job') return stateOfJob(entry.record, valid<JobRun>(runs));
-    const [status] = valid<ServiceStatus>(statuses);
-    const state = stateOfService(entry, status, endpoints, {
-      valid: valid<ServiceInstance>(instances),
-      unreadable: own(instances).filter(({ ok }) => !ok).length,
-    });
+    const { kind, name } = entry.record;
+    if (kind === 'job') return stateOfJob(entry.record, recordsIn(runs.get(name) ?? []));
+    const [status] = recordsIn(statuses.get(name) ?? []);
+    const own = instances.get(name) ?? [];
+    const state = stateOfService(entry, status, endpoints, { valid: recordsIn(own), unreadable: own.filter(({ ok }) => !ok).length });
     if (state.state !== 'ready') return state;
     const { missing, refused, served } = streamStates(entry.record, nodes, status?.conditions);
     const obstacle = refused[0] ?? missing[0]?.reason;
@@ -59,16 +58,14 @@ export async function readStates(context: OpContext, services: readonly Found[])
   });
 }
 
-type ByService = Map<string | undefined, Found[]>;
-
-async function byService(context: OpContext, kind: 'service-status' | 'instance' | 'job-run'): Promise<ByService> {
-  return Map.groupBy(await listKind(context, kind), (one) => idsOfFound(one)[0]);
+async function byService<K extends Kind>(context: OpContext, kind: K): Promise<Map<string | undefined, Found<K>[]>> {
+  return Map.groupBy(await listKind(context, kind), (one) => keyIdsOf(one)[0]);
 }
 
 async function livingNodes(context: OpContext): Promise<Node[]> {
   const [nodes, liveness] = await Promise.all([listKind(context, 'node'), listKind(context, 'liveness')]);
-  const alive = new Set(liveness.flatMap(idsOfFound));
-  return nodes.flatMap((found) => (entryOf(found)?.record as Node | undefined) ?? []).filter(({ node_id: id }) => alive.has(id));
+  const alive = new Set(liveness.flatMap(keyIdsOf));
+  return recordsIn(nodes).filter(({ node_id: id }) => alive.has(id));
 }
 
 function programOf(service: Service): string {

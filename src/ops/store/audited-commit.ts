@@ -1,7 +1,7 @@
 // Writes the operator's changes together with their audit records.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
-import { isObject } from '#model/core/json.ts';
+import { isObject, parseJson } from '#model/core/json.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { auditedChanges } from '#plan/access/audit/record-changes.ts';
 import type { Outcome, Write, WriteGroup } from '#store/commit.ts';
@@ -52,16 +52,18 @@ function grantAct(subject: string, before: unknown, value: string | undefined): 
 }
 
 function fieldsIn(text = '{}'): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return {};
-  }
+  const value = parseJson(text);
+  return value === undefined ? {} : value;
 }
 
 /** Writes or deletes one record, together with its audit record. Never rejects. */
 export function commitChange(context: OpContext, write: Write, before: string | undefined): Promise<Outcome> {
   return commitActs(context, { writes: [write] }, [changeOf(context, write, before)]);
+}
+
+/** Writes or deletes one record, together with its audit record, and returns the revision. Throws as `commitAudited`. */
+export function commitWrite(context: OpContext, write: Write, before?: string): Promise<number> {
+  return commitAudited(context, { writes: [write] }, [changeOf(context, write, before)]);
 }
 
 /** Writes the group together with its audit records. Never rejects. */

@@ -12,10 +12,12 @@ import { validateInput } from '#model/validation/input.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
 import { type UpdateOptions, updateRecord } from '#store/update.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { changeOf, commitAudited, commitChange, retryOnConflict } from './audited-commit.ts';
+import { commitChange, commitWrite, retryOnConflict } from './audited-commit.ts';
 import { sameJson } from '#model/core/json.ts';
 import { nameOf } from './kinds.ts';
-import { entryOf, type Found, listKind, notFound, readOne } from './read.ts';
+import { type Found, listKind, notFound, readExisting, readOne } from './read.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import type { SecretId } from '#model/secrets/secrets.ts';
 
 /** The result of an operation that changes one record. */
 export interface Changed {
@@ -31,15 +33,12 @@ export interface Changed {
 
 /** Reads a record. If the record is missing or invalid, throws an error that names the next step. */
 export async function readValid<K extends Kind>(context: OpContext, kind: K, ids: readonly string[]): Promise<Entry<RecordByKind[K]>> {
-  const found = await readOne(context, kind, ids);
-  if (!found) throw notFound(context, kind, ids, await listKind(context, kind));
-  return validOf(found, kind, ids);
+  return validOf(await readExisting(context, kind, ids), kind, ids);
 }
 
-function validOf<K extends Kind>(found: Found, kind: K, ids: readonly string[]): Entry<RecordByKind[K]> {
-  const entry = entryOf(found);
-  if (entry) return entry as Entry<RecordByKind[K]>;
-  const [problem] = found.ok ? [] : found.invalid.problems;
+function validOf<K extends Kind>(found: Found<K>, kind: K, ids: readonly string[]): Entry<RecordByKind[K]> {
+  if (found.ok) return found.entry;
+  const [problem] = found.invalid.problems;
   throw new PhotonError('invalid_record', `is invalid: ${problem?.path ?? '$'} ${problem?.message ?? ''}`, {
     where: nameOf(kind, ids),
     next: `Fix it first: photoncloud-ctl edit ${kind} ${ids.join('/')}`,
@@ -78,7 +77,7 @@ export async function changeRecord<K extends Kind>(
     (kv) => {
       const parsed = kv && parseEntry(context.clusterId, kv);
       if (!kv || !parsed) throw notFound(context, kind, ids, all);
-      const current = validOf(parsed, kind, ids).record;
+      const current = validOf(parsed as Found<K>, kind, ids).record;
       next = change(current);
       if (sameJson(current, next)) return { keep: true };
       checkChange(kind, ids, next);
@@ -90,13 +89,24 @@ export async function changeRecord<K extends Kind>(
   return { kind, id: ids.join('/'), changed, mod_revision: changed ? revision : (before?.modRevision ?? revision), ...request };
 }
 
+/** Deletes a record and the secret that belongs to it. Throws `not_found` if neither exists. */
+export async function deleteWithSecret(context: SecretsContext, kind: Kind, name: string, secret: SecretId): Promise<void> {
+  const existed = await writeNamed(context, kind, name);
+  if (await hasSecret(context, secret)) await withSecrets(context, (secrets) => secrets.delete(secret));
+  else if (!existed) throw notFound(context, kind, [name], await listKind(context, kind));
+}
+
+export async function hasSecret(context: OpContext, { name, scope }: SecretId): Promise<boolean> {
+  return (await readOne(context, 'secret', [scope, name])) !== undefined;
+}
+
 /** Creates or replaces a record; without `value` it deletes the record. Returns whether there was one. */
 export function writeNamed(context: OpContext, kind: Kind, name: string, value?: string): Promise<boolean> {
   const key = keyOf(context.clusterId, kind, name);
   return retryOnConflict(async () => {
     const { kv } = await context.store.get(key);
     const write = { key, expect: kv?.modRevision ?? 0, ...(value !== undefined && { value }) };
-    if (kv || value !== undefined) await commitAudited(context, { writes: [write] }, [changeOf(context, write, kv?.value)]);
+    if (kv || value !== undefined) await commitWrite(context, write, kv?.value);
     return kv !== undefined;
   });
 }

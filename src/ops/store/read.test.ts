@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { specIdOf } from '#model/apps/revision.ts';
-import type { Assignment } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 import { findUsers } from '#store/secrets/uses.ts';
-import { entryOf, listKind } from './read.ts';
+import { listKind } from './read.ts';
+import { recordIn } from '#plan/core/entries.ts';
 
 test('operations see the run spec of an assignment, and so does the check for secrets in use', async () => {
   const context = opContext();
@@ -20,7 +20,7 @@ test('operations see the run spec of an assignment, and so does the check for se
   const assignment = { ...example, ...spec, stack: 'shop', instance_id: 'web-0', run: undefined };
   await putAs(context, keyOf('demo', 'assignment', 'a', 'shop-web', 'web-0'), assignment);
   for (const ids of [[], ['a'], ['a', 'shop-web'], ['a', 'shop-web', 'web-0']]) {
-    const runs = (await listKind(context, 'assignment', ids)).map((found) => (entryOf(found)?.record as Assignment | undefined)?.run);
+    const runs = (await listKind(context, 'assignment', ids)).map((found) => recordIn(found)?.run);
     assert.deepEqual(runs, [run], ids.join('/'));
   }
   assert.deepEqual(await listKind(context, 'assignment', ['a', 'other']), []);

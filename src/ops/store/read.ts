@@ -11,9 +11,10 @@ import type { OpContext } from '#ops/core/context.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { readJoined } from '#store/assignments.ts';
 import { documentKind, nameOf } from './kinds.ts';
+import { entryKindOf, keyIdsOf, recordsIn, entryIn, recordIn } from '#plan/core/entries.ts';
 
 /** A valid or invalid record. */
-export type Found = ParsedEntry;
+export type Found<K extends Kind = Kind> = ParsedEntry<K>;
 
 /** Throws if the cluster does not exist. Otherwise a typo in --cluster would stay unnoticed. */
 export async function checkExists({ store, clusterId }: OpContext): Promise<void> {
@@ -32,9 +33,9 @@ export async function checkExists({ store, clusterId }: OpContext): Promise<void
 type Reader = Pick<OpContext, 'clusterId' | 'giveWay' | 'store'>;
 
 /** Lists all records of a kind, or those below the given ids, sorted by key. */
-export async function listKind(context: Reader, kind: Kind, ids: readonly string[] = []): Promise<Found[]> {
+export async function listKind<K extends Kind>(context: Reader, kind: K, ids: readonly string[] = []): Promise<Found<K>[]> {
   const { store, clusterId } = context;
-  if (isReportedKind(kind)) return listReported(context, kind, ids);
+  if (isReportedKind(kind)) return among(await listReported(context, kind, ids), kind, ids);
   if (ids.length === idFields(kind).length) {
     const found = await readOne(context, kind, ids);
     return found ? [found] : [];
@@ -42,11 +43,11 @@ export async function listKind(context: Reader, kind: Kind, ids: readonly string
   // The run specs of a service are beside its assignments.
   const { kvs } = await store.list(prefixOf(clusterId, kind, ...(kind === 'assignment' ? ids.slice(0, 1) : ids)));
   // Other kinds may share the prefix.
-  return (await parseAll(context, kvs)).filter((found) => isAmong(found, kind, ids));
+  return among(await parseAll(context, kvs), kind, ids);
 }
 
-function isAmong(found: Found, kind: Kind, ids: readonly string[]): boolean {
-  return kindOfFound(found) === kind && ids.every((id, at) => idsOfFound(found)[at] === id);
+function among<K extends Kind>(all: readonly Found[], kind: K, ids: readonly string[]): Found<K>[] {
+  return all.filter((found) => entryKindOf(found) === kind && ids.every((id, at) => keyIdsOf(found)[at] === id)) as Found<K>[];
 }
 
 /** Parses these values, which must include the run specs of their assignments. Thousands of them do not block the event loop. */
@@ -68,40 +69,57 @@ export function reportedPrefixes(clusterId: string, kind: ReportedKind, ids: rea
 async function listReported(context: Reader, kind: ReportedKind, ids: readonly string[]): Promise<Found[]> {
   const { store, clusterId } = context;
   const lists = await Promise.all(reportedPrefixes(clusterId, kind, ids).map((prefix) => store.list(prefix)));
-  const all = await parseAll(
-    context,
-    lists.flatMap(({ kvs }) => kvs),
-  );
-  return all.filter((found) => isAmong(found, kind, ids));
+  const kvs = lists.flatMap((list) => list.kvs);
+  return parseAll(context, kvs);
 }
 
 /** Returns the valid records of a kind, or those below the given ids, sorted by key. */
 export async function readRecords<K extends Kind>(context: Reader, kind: K, ids: readonly string[] = []): Promise<RecordByKind[K][]> {
-  return (await listKind(context, kind, ids)).flatMap((found) => (found.ok ? [found.entry.record as RecordByKind[K]] : []));
+  return recordsIn(await listKind(context, kind, ids));
+}
+
+/** Returns the same records as `readRecords`, with their keys and revisions. */
+export async function readEntries<K extends Kind>(
+  context: Reader,
+  kind: K,
+  ids: readonly string[] = [],
+): Promise<Entry<RecordByKind[K]>[]> {
+  return (await listKind(context, kind, ids)).flatMap((found) => entryIn(found) ?? []);
 }
 
 /** Returns one record, or undefined if it does not exist or is invalid. */
 export async function readRecord<K extends Kind>(context: Reader, kind: K, ids: readonly string[]): Promise<RecordByKind[K] | undefined> {
-  const found = await readOne(context, kind, ids);
-  return found?.ok ? (found.entry.record as RecordByKind[K]) : undefined;
+  return recordIn(await readOne(context, kind, ids));
 }
 
 /** Reads one record; undefined if it does not exist. */
-export async function readOne(
-  context: Pick<OpContext, 'clusterId' | 'store'>,
-  kind: Kind,
+export async function readOne<K extends Kind>(context: Reader, kind: K, ids: readonly string[]): Promise<Found<K> | undefined> {
+  return (await readJoined(context, keyOf(context.clusterId, kind, ...ids))) as Found<K> | undefined;
+}
+
+/** Reads one record, valid or not. Throws `not_found`; `ifNone`: as for `notFound`. */
+export async function readExisting<K extends Kind>(
+  context: OpContext,
+  kind: K,
   ids: readonly string[],
-): Promise<Found | undefined> {
-  return readJoined(context, keyOf(context.clusterId, kind, ...ids));
+  ifNone?: string,
+): Promise<Found<K>> {
+  const found = await readOne(context, kind, ids);
+  if (!found) throw notFound(context, kind, ids, await listKind(context, kind), ifNone);
+  return found;
 }
 
 /** Finds records by their first ids, their whole id, or only the last part of it. `one`: the argument identifies a single record. */
-export async function findRecords(context: OpContext, kind: Kind, ids: readonly string[]): Promise<{ found: Found[]; one: boolean }> {
+export async function findRecords<K extends Kind>(
+  context: OpContext,
+  kind: K,
+  ids: readonly string[],
+): Promise<{ found: Found<K>[]; one: boolean }> {
   const found = await listKind(context, kind, ids);
   if (found.length > 0) return { found, one: ids.length === idFields(kind).length };
   const all = await listKind(context, kind);
   const [last = ''] = ids.slice(-1);
-  const byLast = ids.length === 1 ? all.filter((candidate) => idsOfFound(candidate).at(-1) === last) : [];
+  const byLast = ids.length === 1 ? all.filter((candidate) => keyIdsOf(candidate).at(-1) === last) : [];
   if (byLast.length > 0) return { found: byLast, one: byLast.length === 1 };
   const isOfService = ids.length === 1 && idFields(kind).length > 1 && idFields(kind)[0] === 'service';
   if (isOfService && (await readOne(context, 'service', ids)))
@@ -113,35 +131,19 @@ export async function findRecords(context: OpContext, kind: Kind, ids: readonly 
   throw notFound(context, kind, ids, all);
 }
 
-/** Returns the `not_found` error for a record, with the nearest id among `among`. `ifNone`: the advice if `among` is empty. */
-export function notFound(
+/** Returns the `not_found` error for a record, with the nearest id among `others`. `ifNone`: the advice if there are none. */
+export function notFound<K extends Kind>(
   { clusterId }: OpContext,
   kind: Kind,
   ids: readonly string[],
-  among: readonly Found[],
-  ifNone = `This cluster has no ${kind}: check --cluster`,
+  others: readonly Found<K>[], ifNone = `This cluster has no ${kind}: check --cluster`,
 ): PhotonError {
   // An incomplete id is the first part of an id, or the last one.
-  const known = among.map(idsOfFound).flatMap((all) => [all.slice(0, ids.length).join('/'), all.at(-1) ?? '']);
+  const known = others.map(keyIdsOf).flatMap((all) => [all.slice(0, ids.length).join('/'), all.at(-1) ?? '']);
   const near = nearest(ids.join('/'), known);
   return new PhotonError('not_found', `there is no ${nameOf(kind, ids)} in cluster ${clusterId}${near ? `; did you mean ${near}?` : ''}`, {
-    ...(among.length === 0 && { next: ifNone }),
+    ...(others.length === 0 && { next: ifNone }),
   });
-}
-
-/** Returns the kind of a record, valid or not. */
-export function kindOfFound(found: Found): Kind {
-  return found.ok ? found.kind : found.invalid.kind;
-}
-
-/** Returns the ids in a record's key, in their order. */
-export function idsOfFound(found: Found): string[] {
-  return Object.values(found.ok ? found.ids : found.invalid.ids);
-}
-
-/** Returns the entry of a valid record, typed for code that handles all kinds alike. */
-export function entryOf(found: Found): Entry<AnyRecord> | undefined {
-  return found.ok ? found.entry : undefined;
 }
 
 /** Returns an entry as a document: `kind`, the fields in the order of the schema, and the mod_revision of the read. */

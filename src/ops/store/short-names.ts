@@ -1,9 +1,9 @@
 // Completes the short names of the services of stacks. Operations that delete take only whole names.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
-import { entryOf, idsOfFound, listKind, readOne } from './read.ts';
+import { listKind, readOne } from './read.ts';
+import { keyIdsOf, recordsIn } from '#plan/core/entries.ts';
 
 /**
  * Returns the full name of a service: `shop-db` for `db`; the name itself if a service has it, even an invalid one, or no stack. `orNode`:
@@ -13,8 +13,8 @@ import { entryOf, idsOfFound, listKind, readOne } from './read.ts';
 export async function completeName(context: OpContext, { name, orNode }: { name: string; orNode?: boolean }): Promise<string> {
   if (!/^[\w.-]+$/.test(name)) return name;
   const all = await listKind(context, 'service');
-  if (all.some((one) => idsOfFound(one)[0] === name)) return name;
-  const services = all.flatMap((one) => (entryOf(one)?.record as Service | undefined) ?? []);
+  if (all.some((one) => keyIdsOf(one)[0] === name)) return name;
+  const services = recordsIn(all);
   const names = servicesNamed(services, name).map((service) => service.name);
   const [first] = names;
   if (first === undefined || (orNode === true && (await readOne(context, 'node', [name])))) return name;

@@ -5,7 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
 import { timestamp } from '#model/core/time.ts';
-import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
+import { commitWrite } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { volumesWithData } from '#plan/volumes/unrecorded.ts';
 import { type Changed, readValid, validated } from '#ops/store/change.ts';
@@ -32,6 +32,6 @@ export async function bindVolume(context: OpContext, input: { slot: string; node
     });
   const volume = validated('volume', { service, slot, node_id: node, sources, created_at: timestamp(context.clock.now()) });
   const write = { key: keyOf(context.clusterId, 'volume', service, slot), expect: 0, value: encodeRecord(volume) };
-  const revision = await commitAudited(context, { writes: [write] }, [changeOf(context, write, undefined)]);
+  const revision = await commitWrite(context, write);
   return { kind: 'volume', id, changed: true, mod_revision: revision };
 }

@@ -7,7 +7,7 @@ import type { Volume } from '#model/core/generated.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { isLeftBehind, type VolumeRow } from '#plan/explain/usage/volume-rows.ts';
 import { type Agents, type AgentsContext, withAgents } from '#ops/core/agents.ts';
-import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
+import { commitWrite } from '#ops/store/audited-commit.ts';
 import { checkClusterFormat } from '#store/format-guard.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { nameOf } from '#ops/store/kinds.ts';
@@ -139,6 +139,6 @@ async function forget(context: OpContext, { tables }: Volumes, { node_id: node, 
     const sources = record.sources.filter((source) => source !== volume);
     const next: Volume = { ...withoutCopies(record, [volume]), sources };
     const write = { key, expect: modRevision, ...(sources.length > 0 && { value: encodeRecord(next) }) };
-    await commitAudited(context, { writes: [write] }, [changeOf(context, write, encodeRecord(record))]);
+    await commitWrite(context, write, encodeRecord(record));
   }
 }

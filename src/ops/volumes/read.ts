@@ -1,10 +1,9 @@
 // Reads the volumes of the cluster: from the records, and their sizes from the agents.
 // Guarantees: a node that does not answer delays the others by a few seconds at most.
-import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { type VolumeRow, volumeRows } from '#plan/explain/usage/volume-rows.ts';
-import type { NodeVolume } from '#plan/volumes/report.ts';
-import { type Agents, type AgentsContext, type UnansweredEvent, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import { type Agents, type AgentsContext, askEachNode, type UnansweredEvent, withAgents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
@@ -48,20 +47,13 @@ async function* selectVolumes(context: AgentsContext, select: (found: Volumes) =
 /** Asks all nodes at the same time, and then reads the records. */
 export async function readVolumes(context: OpContext, agents: Agents): Promise<Volumes> {
   const { nodes } = (await readSnapshot(context)).snapshot.tables;
-  const reports = new Map<string, NodeVolume[]>();
-  const problems = new Map<string, string>();
-  await Promise.all(
-    [...nodes.keys()].map(async (node) => {
-      try {
-        reports.set(node, await withTimeLimit(context, answerMs, (signal) => agents.volumes(node, signal)));
-      } catch (thrown) {
-        problems.set(node, asPhotonError(thrown).message);
-      }
-    }),
+  const { answers, errors } = await askEachNode(context, [...nodes.keys()], { limitMs: answerMs }, (id, signal) =>
+    agents.volumes(id, signal),
   );
+  const problems = new Map([...errors].map(([node, { message }]) => [node, message]));
   // Answers take seconds, in which a service may have been applied.
   const { tables } = (await readSnapshot(context)).snapshot;
-  return { rows: volumeRows(tables, reports), tables, problems };
+  return { rows: volumeRows(tables, answers), tables, problems };
 }
 
 /** Returns the rows of a volume. Throws `not_found` if there is none, and `api_unreachable` if a silent node may have it. */

@@ -5,8 +5,9 @@ import type { Volume } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { deleteFound } from '#ops/write/delete.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
-import { entryOf, type Found, listKind, notFound, readOne, readRecords } from '#ops/store/read.ts';
+import { type Found, readExisting, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
+import { recordIn } from '#plan/core/entries.ts';
 
 /** Many clusters have no volume, so it is no sign of a wrong `--cluster`. */
 const noVolumes = 'No slot in this cluster has data on a node yet';
@@ -21,9 +22,8 @@ export async function releaseVolumes(context: OpContext, { slots }: { slots: rea
   if (named.size === 0) throw new PhotonError('invalid_argument', 'the slot is missing', { expected: 'one or more of SERVICE/SLOT' });
   const releases: [Found, string | undefined][] = [];
   for (const ids of named.values()) {
-    const found = await readOne(context, 'volume', ids);
-    if (!found) throw notFound(context, 'volume', ids, await listKind(context, 'volume'), noVolumes);
-    const volume = entryOf(found)?.record as Volume | undefined;
+    const found = await readExisting(context, 'volume', ids, noVolumes);
+    const volume = recordIn(found);
     releases.push([found, volume && (await describeFiles(context, volume, new Set(named.keys())))]);
   }
   const records = await Promise.all(releases.map(([found, note]) => deleteFound(context, found, note)));

@@ -12,8 +12,9 @@ import { GrantRecords } from './grant-records.ts';
 import type { Outcome } from '#store/commit.ts';
 import { isOperatorKind, kindOf, nameOf, parseWholeIds, idsFormat, refuseSecrets, writerOf } from '#ops/store/kinds.ts';
 import { refuseNodeInUse } from './node-in-use.ts';
-import { type Found, idsOfFound, kindOfFound, listKind, notFound, readOne } from '#ops/store/read.ts';
+import { type Found, readExisting, readOne } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
+import { keyAndRevisionOf, keyIdsOf, entryKindOf } from '#plan/core/entries.ts';
 
 /** The input of `deleteRecords`. */
 export interface DeleteInput {
@@ -51,8 +52,7 @@ export async function deleteRecords(context: OpContext, { force, ids: args, ...i
   const named = args.length === 0 ? [[]] : [...new Set(args)].map((argument) => parseWholeIds(kind, argument));
   const deletions: [Found, string | undefined][] = [];
   for (const ids of named) {
-    const found = await readOne(context, kind, ids);
-    if (!found) throw notFound(context, kind, ids, await listKind(context, kind));
+    const found = await readExisting(context, kind, ids);
     if (force !== true) await checkMayGo(context, kind, ids, found);
     deletions.push([found, kind === 'service' ? await describeData(context, ids[0] ?? '') : undefined]);
   }
@@ -89,12 +89,10 @@ async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[]
   if (kind === 'node') await refuseNodeInUse(context, ids[0] ?? '', found);
 }
 
-const placeOf = (found: Found): { key: string; modRevision: number } => (found.ok ? found.entry : found.invalid);
-
 /** Deletes the records in one audited transaction. */
 function commitDeletions(context: OpContext, all: readonly Found[]): Promise<Outcome> {
   const deletions = all.map((found) => ({
-    write: { key: placeOf(found).key, expect: placeOf(found).modRevision },
+    write: { key: keyAndRevisionOf(found).key, expect: keyAndRevisionOf(found).modRevision },
     before: found.ok ? encodeRecord(found.entry.record) : found.invalid.text,
   }));
   const acts = deletions.map(({ before, write }) => changeOf(context, write, before));
@@ -103,11 +101,11 @@ function commitDeletions(context: OpContext, all: readonly Found[]): Promise<Out
 
 /** Deletes a record; a service together with its grant, if this person may write grants. Adds to `notes` what became of the grant. */
 async function deleteWithGrant(context: OpContext, found: Found, notes: string[]): Promise<Outcome> {
-  const ids = idsOfFound(found);
-  const grant = kindOfFound(found) === 'service' ? await readOne(context, 'grant', ids) : undefined;
+  const ids = keyIdsOf(found);
+  const grant = entryKindOf(found) === 'service' ? await readOne(context, 'grant', ids) : undefined;
   const isOperator = grant !== undefined && (await new GrantRecords(context).mayGrant());
   const outcome = await commitDeletions(context, isOperator ? [found, grant] : [found]);
-  const { key, modRevision } = placeOf(found);
+  const { key, modRevision } = keyAndRevisionOf(found);
   // Only the grant has changed: the controller adds its image once.
   if (isOperator && outcome.status === 'conflict' && outcome.current.get(key)?.modRevision === modRevision)
     return deleteWithGrant(context, found, notes);
@@ -118,12 +116,12 @@ async function deleteWithGrant(context: OpContext, found: Found, notes: string[]
 
 /** Deletes a record if it has not changed since the read. `note` describes what remains of it. Never rejects. */
 export async function deleteFound(context: OpContext, found: Found, note?: string): Promise<Written> {
-  const { key, modRevision } = placeOf(found);
+  const { key, modRevision } = keyAndRevisionOf(found);
   const notes = note === undefined ? [] : [note];
   const outcome = await deleteWithGrant(context, found, notes).catch(
     (thrown: unknown): Outcome => ({ status: 'failed', error: asPhotonError(thrown) }),
   );
-  const record = { kind: kindOfFound(found), id: idsOfFound(found).join('/'), key };
+  const record = { kind: entryKindOf(found), id: keyIdsOf(found).join('/'), key };
   if (outcome.status === 'failed')
     return { ...record, action: 'failed', error: { code: outcome.error.code, message: outcome.error.explain() } };
   if (outcome.status === 'fenced') return { ...record, action: 'failed', error: { code: 'internal', message: 'was not deleted' } };

@@ -7,12 +7,13 @@ import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { isOver } from '#plan/jobs/progress.ts';
-import { entryOf, type Found, listKind } from '#ops/store/read.ts';
+import { type Found, listKind } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import { grantsDuring, type InUse, type Requested, reservedAfter } from '#plan/apps/services/grant-changes.ts';
 import type { OthersSecret } from '#plan/grants/describe-access.ts';
 import { type Reserved, reservedBy } from '#plan/grants/reserved.ts';
 import { secretsOf } from '#plan/secrets/used.ts';
+import { entryIn } from '#plan/core/entries.ts';
 
 /** A record that an operation is about to write. */
 export interface Pending {
@@ -38,10 +39,10 @@ export class GrantRecords {
   }
 
   /** Returns the stored records of a kind, also invalid ones; with `service`, only its own. */
-  async stored(kind: Kind, service?: string): Promise<Found[]> {
-    const all = this.#lists.get(kind) ?? listKind(this.#context, kind);
+  async stored<K extends Kind>(kind: K, service?: string): Promise<Found<K>[]> {
+    const all = this.#lists.get(kind) ?? listKind<Kind>(this.#context, kind);
     this.#lists.set(kind, all);
-    return (await all).filter((found) => {
+    return ((await all) as Found<K>[]).filter((found) => {
       const ids: Readonly<Record<string, string>> = found.ok ? found.ids : found.invalid.ids;
       return service === undefined || (ids['service'] ?? ids['name']) === service;
     });
@@ -49,7 +50,7 @@ export class GrantRecords {
 
   /** Returns the valid records of a kind, with the pending ones; with `service`, only its own. */
   async valid<K extends Kind>(kind: K, service?: string): Promise<RecordByKind[K][]> {
-    const stored = (await this.stored(kind, service)).flatMap((found) => entryOf(found) ?? []);
+    const stored = (await this.stored(kind, service)).flatMap((found) => entryIn(found) ?? []);
     const pending = this.#pending.filter((one) => one.kind === kind && (service === undefined || serviceOf(one) === service));
     return [...new Map([...stored, ...pending].map(({ key, record }) => [key, record])).values()] as RecordByKind[K][];
   }

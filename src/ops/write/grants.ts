@@ -11,7 +11,6 @@ import { describeProblem } from '#model/core/problem.ts';
 import { checkClaims, checkQuotas, checkServers } from './admission.ts';
 import { changeOf, commitActs } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf } from '#ops/store/read.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import {
   gapAfter,
@@ -30,6 +29,7 @@ import { type Consent, GrantNeeded } from './grant-requests.ts';
 import { isIndirect, nameAccessOf, reservedBy } from '#plan/grants/reserved.ts';
 import { sameJson } from '#model/core/json.ts';
 import { isConsentImplied } from '#plan/apps/services/grant-changes.ts';
+import { recordsIn, modRevisionOf, recordIn } from '#plan/core/entries.ts';
 
 /** A record of an operation, changed or not. */
 export interface Subject extends Pending {
@@ -105,7 +105,7 @@ export async function planGrants(context: OpContext, subjects: readonly Subject[
 /** Throws if a grant would reserve what another service uses, and so stop it. A deployer may have written that one, so it gets no grant. */
 async function checkOthers(records: GrantRecords, subjects: readonly Subject[], deleted: readonly string[]): Promise<void> {
   // The same listing as for `after`: another operator may write a grant between two.
-  const stored = (await records.stored('grant')).flatMap((found) => (entryOf(found)?.record as Grant | undefined) ?? []);
+  const stored = recordsIn(await records.stored('grant'));
   const before = { grants: stored, reserved: reservedBy(stored) };
   const after = { grants: await records.grants(), reserved: await records.reserved() };
   if (sameJson(before, after)) return;
@@ -209,9 +209,12 @@ async function grantChangeOf(context: OpContext, records: GrantRecords, change: 
       where: `service/${service}`,
       next: 'Wait until the instances of previous revisions have ended',
     });
-  const expect = found ? (found.ok ? found.entry : found.invalid).modRevision : 0;
-  const write = { key: keyOf(context.clusterId, 'grant', service), expect, ...(after && { value: encodeRecord(after) }) };
-  return { service, write, before: found && (entryOf(found)?.record as Grant | undefined), after };
+  const write = {
+    key: keyOf(context.clusterId, 'grant', service),
+    expect: modRevisionOf(found),
+    ...(after && { value: encodeRecord(after) }),
+  };
+  return { service, write, before: recordIn(found), after };
 }
 
 /**

@@ -2,7 +2,6 @@
 import { count } from '#model/core/count.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Node } from '#model/core/generated.ts';
 import { clusterPrefix } from '#model/core/keys.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -10,7 +9,7 @@ import { leftOnNodes } from '#plan/placement/drain.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import { dataOn } from '#plan/volumes/placement.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { entryOf, type Found } from '#ops/store/read.ts';
+import type { Found } from '#ops/store/read.ts';
 
 /** Throws `unsupported` if the node still has instances or data. */
 export async function refuseNodeInUse(context: OpContext, id: string, found: Found): Promise<void> {
@@ -23,7 +22,7 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
       next: `Release the data: ${releaseVolumeCommand(...data)}; or use --force`,
     });
   if (left === 0) return;
-  const node = entryOf(found)?.record as Node | undefined;
+  const node = found.ok && found.kind === 'node' ? found.entry.record : undefined;
   const next =
     node?.state === 'failed'
       ? `The node has failed, and they wait for it. If the machine is lost for good, first restore what has backups, as photoncloud-ctl status says. Then delete it; services with data on its disk keep waiting: photoncloud-ctl node delete ${id} --force`

@@ -2,11 +2,12 @@
 // Guarantees: reads statuses once, and only if a service does not change.
 import type { Change } from './change.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
-import type { Service, ServiceStatus } from '#model/core/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, idsOfFound, listKind } from '#ops/store/read.ts';
+import { listKind } from '#ops/store/read.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
+import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /** Adds notes to the changes. */
 export async function noteStalledRollouts(context: OpContext, changes: readonly Change[]): Promise<void> {
@@ -17,10 +18,9 @@ export async function noteStalledRollouts(context: OpContext, changes: readonly 
   }
   const unchanged = services.filter(({ verdict }) => verdict === 'unchanged');
   if (unchanged.length === 0) return;
-  const statuses = new Map((await listKind(context, 'service-status')).map((found) => [idsOfFound(found)[0], found]));
+  const statuses = new Map((await listKind(context, 'service-status')).map((found) => [keyIdsOf(found)[0], recordIn(found)]));
   for (const change of unchanged) {
-    const found = statuses.get(change.manifest.ids[0]);
-    const status = found && (entryOf(found)?.record as ServiceStatus | undefined);
+    const status = statuses.get(change.manifest.ids[0]);
     const state = status?.rollout?.state;
     if (!status || status.observed_mod_revision < change.readAt || (state !== 'failed' && state !== 'rolled_back')) continue;
     const update = failedUpdateOf(status);

@@ -12,7 +12,7 @@ import { timingsOf } from '#model/nodes/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { ClusterMeta, MTLSPolicy, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { ClusterMeta, MTLSPolicy, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { adviceOn, nextStep } from '#model/explain/advice.ts';
 import { enableDriver } from '#model/nodes/reasons.ts';
@@ -31,8 +31,9 @@ import { leftByUpdate } from '#plan/volumes/left-behind.ts';
 import { reservedLocalName, wildcardNote } from '#plan/explain/why/local-names.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
 import { scaledDatabaseNote } from './database-guards.ts';
-import { entryOf, idsOfFound, listKind, readOne, readRecords } from '#ops/store/read.ts';
+import { listKind, readEntries, readRecord, readRecords } from '#ops/store/read.ts';
 import { describeIncomplete, policiesWith, readSuggestions } from '#ops/network/suggestions.ts';
+import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 const serviceOf = (change: Change): Service => change.record as Service;
 
@@ -64,8 +65,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   const calling = services.filter((change) => (serviceOf(change).upstreams ?? []).length > 0);
   if ([limited, policies, closing, calling].every(({ length }) => length === 0)) return;
   const given = changes.find(({ manifest }) => manifest.kind === 'cluster')?.record as ClusterMeta | undefined;
-  const found = given ? undefined : await readOne(context, 'cluster', []);
-  const meta = given ?? ((found && entryOf(found)?.record) as ClusterMeta | undefined);
+  const meta = given ?? (await readRecord(context, 'cluster', []));
   for (const change of limited) {
     const warning = duplicateInstancesWarning(serviceOf(change), timingsOf(meta).node_grace_s);
     if (warning !== undefined) change.notes.push(`$.disconnect: ${warning}`);
@@ -193,11 +193,7 @@ async function remarkClosing(context: OpContext, { notes, record }: Change, writ
 /** Adds a note to each changed service that does not get one of its routes. */
 async function remarkRoutes(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
   if (!services.some((change) => (serviceOf(change).routes ?? []).length > 0)) return;
-  const entries = new Map<string, Entry<Service>>();
-  for (const found of await listKind(context, 'service')) {
-    const entry = entryOf(found) as Entry<Service> | undefined;
-    if (entry) entries.set(entry.key, entry);
-  }
+  const entries = new Map((await readEntries(context, 'service')).map((entry) => [entry.key, entry]));
   for (const { manifest, record } of changes) {
     const { key, kind } = manifest;
     const created = { key, createRevision: Number.MAX_SAFE_INTEGER, lease: '0', unknown: [] };
@@ -206,7 +202,7 @@ async function remarkRoutes(context: OpContext, changes: readonly Change[], serv
   }
   const statuses = new Map<string, Entry<ServiceStatus>>();
   for (const found of await listKind(context, 'service-status'))
-    if (found.ok) statuses.set(idsOfFound(found)[0] ?? '', found.entry as Entry<ServiceStatus>);
+    if (found.ok) statuses.set(keyIdsOf(found)[0] ?? '', found.entry as Entry<ServiceStatus>);
   for (const conflict of (await compute(context, () => settleRoutes([...entries.values()], statuses))).conflicts) {
     const change = services.find(({ manifest }) => manifest.key === conflict.key);
     const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', conflict.claim.service) });
@@ -234,7 +230,7 @@ async function remarkLocalNames(context: OpContext, services: readonly Change[])
 async function remarkStreams(context: OpContext, all: readonly Entry<Service>[], services: readonly Change[]): Promise<void> {
   const claims = streamClaims(all);
   if (claims.length < 2) return;
-  const served = (await listKind(context, 'node')).map((found) => (entryOf(found)?.record as Node | undefined)?.streams);
+  const served = (await readRecords(context, 'node')).map(({ streams }) => streams);
   for (const { at, conflict, key, stream } of settleStreams(claims, (name) => served.find((one) => one?.[name])?.[name]).conflicts) {
     const advice = adviceOn('route_conflict', { edit: editCommand('service', stream.service) });
     services.find(({ manifest }) => manifest.key === key)?.notes.push(`$.routes[${at}]: ${conflict.message}; ${advice}`);
@@ -341,9 +337,7 @@ export async function dataOf(context: OpContext, service: string): Promise<strin
 
 /** Returns the services in the store and in the changes, by name; undefined for an invalid record. */
 async function servicesWith(context: OpContext, changes: readonly Change[]): Promise<ReadonlyMap<string, Service | undefined>> {
-  const there = (await listKind(context, 'service')).map(
-    (found) => [idsOfFound(found)[0] ?? '', entryOf(found)?.record as Service | undefined] as const,
-  );
+  const there = (await listKind(context, 'service')).map((found) => [keyIdsOf(found)[0] ?? '', recordIn(found)] as const);
   const changed = changes.filter(({ manifest }) => manifest.kind === 'service').map(serviceOf);
   return new Map([...there, ...changed.map((service) => [service.name, service] as const)]);
 }
@@ -355,7 +349,7 @@ async function checkDependencies(context: OpContext, changes: readonly Change[],
   for (const found of await listKind(context, 'service')) {
     const ids = found.ok ? found.ids : found.invalid.ids;
     known.add(ids['name'] ?? '');
-    const record = entryOf(found)?.record as Service | undefined;
+    const record = recordIn(found);
     if (record) after.set(record.name, dependenciesOf(record));
   }
   for (const change of changes) {

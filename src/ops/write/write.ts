@@ -4,7 +4,7 @@
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { SecretVersionId } from '#model/secrets/secrets.ts';
@@ -19,7 +19,7 @@ import { addWarnings } from './warnings.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import { type Difference, describeDifference, differences } from '#ops/store/differences.ts';
-import { isObject, sameJson } from '#model/core/json.ts';
+import { parseJsonObject, sameJson } from '#model/core/json.ts';
 import { desiredRecord, operatorPart, type WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
 import { lastReadable, previousRecord } from '#ops/store/history.ts';
@@ -82,11 +82,10 @@ function decide(
   whole: boolean,
   before?: AnyRecord,
 ): Change {
-  const notes: string[] = [];
   const existing = kv && existingRecord(context, kv, manifest.kind);
   const base = existing && !existing.valid && before ? { record: before, valid: false } : existing;
   const desired = whole ? { record: manifest.record, notes: [] } : desiredRecord(manifest.kind, manifest.record, base?.record, facts);
-  notes.push(...desired.notes);
+  const notes: string[] = desired.notes;
   if (base && !base.valid)
     notes.push(
       `replaces an invalid record${before && !whole ? '; fields of controllers and agents are restored from its last valid version' : ''}`,
@@ -123,14 +122,9 @@ function sameMeaning(kind: Kind, base: AnyRecord | undefined, desired: AnyRecord
 function existingRecord({ clusterId }: OpContext, kv: KeyValue, kind: Kind): { record: AnyRecord | undefined; valid: boolean } {
   const parsed = parseEntry(clusterId, kv);
   if (parsed?.ok) return { record: parsed.entry.record, valid: true };
-  try {
-    const raw: unknown = JSON.parse(kv.value);
-    // A repair keeps the valid fields of controllers and agents.
-    if (isObject(raw)) return { record: soundFields(kind, raw), valid: false };
-  } catch {
-    // Not JSON: there are no fields to keep.
-  }
-  return { record: undefined, valid: false };
+  const raw = parseJsonObject(kv.value);
+  // A repair keeps the valid fields of controllers and agents.
+  return { record: raw && soundFields(kind, raw), valid: false };
 }
 
 function soundFields(kind: Kind, raw: Record<string, unknown>): AnyRecord {
@@ -143,7 +137,7 @@ function soundFields(kind: Kind, raw: Record<string, unknown>): AnyRecord {
 async function readWriteFacts({ store, clusterId, clock }: OpContext, { kind, record }: Manifest): Promise<WriteFacts> {
   const nowMs = clock.now();
   if (kind !== 'instance') return { nowMs, unattended: false };
-  const { node_id, service, instance_id } = record as { node_id: string; service: string; instance_id: string };
+  const { node_id, service, instance_id } = record as ServiceInstance;
   const { kv } = await store.get(`${prefixOf(clusterId, 'assignment', node_id, service)}${instance_id}`);
   return { nowMs, unattended: kv === undefined };
 }
@@ -160,19 +154,15 @@ async function checkReadAt(context: OpContext, manifest: Manifest, kv: KeyValue 
     });
   const previous = await previousRecord(context, key, readAt);
   const current = parseEntry(context.clusterId, kv);
-  if (!previous?.ok || !current?.ok) {
-    throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision})`, {
-      where,
-      next: 'Read it again and repeat the change',
-    });
-  }
+  const again = { where, next: 'Read it again and repeat the change' };
+  if (!previous?.ok || !current?.ok) throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision})`, again);
   const changes = differences(operatorPart(kind, previous.entry.record, facts), operatorPart(kind, current.entry.record, facts));
-  if (changes.length > 0) {
-    throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision}): ${changes.map(describeDifference).join('; ')}`, {
-      where,
-      next: 'Read it again and repeat the change',
-    });
-  }
+  if (changes.length > 0)
+    throw new PhotonError(
+      'conflict',
+      `${name} has ${changed} (now ${kv.modRevision}): ${changes.map(describeDifference).join('; ')}`,
+      again,
+    );
 }
 
 /**

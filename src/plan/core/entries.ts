@@ -1,15 +1,40 @@
 // Selects among all parsed entries of a cluster. Pure.
-import type { ParsedEntry } from '#model/store/entry.ts';
+import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 
 /** Returns the kind of a valid or invalid record. */
-export function entryKindOf(parsed: ParsedEntry): Kind {
+export function entryKindOf<K extends Kind>(parsed: ParsedEntry<K>): Kind {
   return parsed.ok ? parsed.kind : parsed.invalid.kind;
 }
 
 /** Returns the ids in a record's key. */
-export function keyIdsOf(parsed: ParsedEntry): string[] {
+export function keyIdsOf<K extends Kind>(parsed: ParsedEntry<K>): string[] {
   return Object.values(parsed.ok ? parsed.ids : parsed.invalid.ids);
+}
+
+/** Returns the key of a valid or invalid record, and the revision of its last write. */
+export function keyAndRevisionOf(parsed: ParsedEntry): { key: string; modRevision: number } {
+  return parsed.ok ? parsed.entry : parsed.invalid;
+}
+
+/** Returns the revision that a write of this record expects: 0 if it does not exist. */
+export function modRevisionOf(parsed: ParsedEntry | undefined): number {
+  return parsed ? keyAndRevisionOf(parsed).modRevision : 0;
+}
+
+/** Returns the entry of a record; undefined if it is absent or invalid. */
+export function entryIn<K extends Kind>(parsed: ParsedEntry<K> | undefined): Entry<RecordByKind[K]> | undefined {
+  return parsed?.ok ? parsed.entry : undefined;
+}
+
+/** Returns a record; undefined if it is absent or invalid. */
+export function recordIn<K extends Kind>(parsed: ParsedEntry<K> | undefined): RecordByKind[K] | undefined {
+  return entryIn(parsed)?.record;
+}
+
+/** Returns those of the records that are valid. */
+export function recordsIn<K extends Kind>(all: readonly ParsedEntry<K>[]): RecordByKind[K][] {
+  return all.map(recordIn).filter((record) => record !== undefined);
 }
 
 /** Returns the records of a kind by id. An invalid record has an id but no value. */

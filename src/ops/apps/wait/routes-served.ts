@@ -1,12 +1,10 @@
 // Checks whether the routes of a service are served, for --wait.
 // Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the service; reports failed
 // if no node has the role ingress, because waiting does not change that.
-import type { KeyValue } from '#platform/ports.ts';
 import type { IngressTable, Node } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import type { Kind } from '#model/core/kinds.ts';
 import type { Claim } from '#plan/ingress/cluster/claim.ts';
 import { describeConflict, settleRoutes } from '#plan/ingress/cluster/ingress.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
@@ -15,8 +13,9 @@ import { explain } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { type StreamStates, streamStates } from '#plan/explain/why/streams.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { validIn } from '#ops/store/mirrored-records.ts';
+import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 
 /** Returns the store prefixes that `routeChecker` reads. */
 export function routePrefixes(clusterId: string): string[] {
@@ -25,57 +24,45 @@ export function routePrefixes(clusterId: string): string[] {
 
 /** Adds the state of a service's routes to the progress of its instances. */
 export function routeChecker(clusterId: string): (mirror: Mirror, service: string, progress: Progress) => Progress {
-  const read = <K extends Kind>(kind: K, kv: KeyValue | undefined) => validIn(clusterId, kind, kv);
   return (mirror, service, progress) => {
-    const [own] = read('service', mirror.get(keyOf(clusterId, 'service', service)));
+    const own = mirroredEntry(clusterId, mirror, 'service', service);
     if (!own?.record.routes?.length) return progress;
-    const services = [...mirror.entries(prefixOf(clusterId, 'service'))].flatMap((kv) => read('service', kv));
+    const services = mirroredEntries(clusterId, mirror, 'service');
+    const edit = editCommand('service', service);
     const prefix = prefixOf(clusterId, 'service-status');
-    const statuses = new Map(
-      [...mirror.entries(prefix)].flatMap((kv) => read('service-status', kv).map((one) => [kv.key.slice(prefix.length), one] as const)),
-    );
+    const statuses = new Map(mirroredEntries(clusterId, mirror, 'service-status').map((one) => [one.key.slice(prefix.length), one]));
+    const conditions = statuses.get(service)?.record.conditions;
     const { claims, conflicts } = settleRoutes(services, statuses);
     const conflict = conflicts.find(({ claim }) => claim.service === service);
     if (conflict) {
-      const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', service) });
+      const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit });
       return { state: 'failed', text: `has no route: ${describeConflict(conflict)}`, advice };
     }
     if (progress.state !== 'done') return progress;
     for (const code of ['host_reserved', 'routes_too_large'] as const) {
-      const found = statuses.get(service)?.record.conditions.find(({ reason }) => reason === code);
-      if (found) return { state: 'failed', text: found.message, advice: adviceOn(code, { edit: editCommand('service', service) }) };
+      const found = conditions?.find(({ reason }) => reason === code);
+      if (found) return { state: 'failed', text: found.message, advice: adviceOn(code, { edit }) };
     }
     // A policy may follow its service.
-    const refused = statuses.get(service)?.record.conditions.find(({ reason }) => reason === 'auth_refused');
+    const refused = conditions?.find(({ reason }) => reason === 'auth_refused');
     if (refused) return { state: 'waiting', text: `${progress.text}: ${refused.message}`, advice: adviceOn('auth_refused') };
-    const ingress = [...mirror.entries(prefixOf(clusterId, 'ingress'))].flatMap((kv) => {
-      const node = kv.key.slice(prefixOf(clusterId, 'ingress').length);
-      const lives = mirror.get(keyOf(clusterId, 'liveness', node)) !== undefined;
-      const [record] = read('node', mirror.get(keyOf(clusterId, 'node', node)));
-      return lives && record ? read('ingress', kv).map((table) => ({ node: record.record, table: table.record })) : [];
+    const ingress = mirroredEntries(clusterId, mirror, 'ingress').flatMap(({ key, record: table }) => {
+      const id = key.slice(prefixOf(clusterId, 'ingress').length);
+      const lives = mirror.get(keyOf(clusterId, 'liveness', id)) !== undefined;
+      const node = mirroredEntry(clusterId, mirror, 'node', id)?.record;
+      return lives && node ? [{ node, table }] : [];
     });
-    const streams = streamStates(
-      own.record,
-      ingress.map(({ node }) => node),
-      statuses.get(service)?.record.conditions,
-    );
+    const serving = ingress.map(({ node }) => node);
+    const streams = streamStates(own.record, serving, conditions);
     const taken = streams.refused.find(({ type }) => type === 'route_conflict');
-    if (taken)
-      return {
-        state: 'failed',
-        text: `has no route: ${taken.message}`,
-        advice: adviceOn(taken.type, { edit: editCommand('service', service) }),
-      };
-    const missing =
-      missingRoute(
-        claims.filter((claim) => claim.service === service),
-        ingress,
-      ) ?? missingStream(streams);
+    if (taken) return { state: 'failed', text: `has no route: ${taken.message}`, advice: adviceOn(taken.type, { edit }) };
+    const ownClaims = claims.filter((claim) => claim.service === service);
+    const missing = missingRoute(ownClaims, ingress) ?? missingStream(streams);
     if (!missing) return progress;
     // An unreadable record may have the role.
     const mayServe = [...mirror.entries(prefixOf(clusterId, 'node'))].some((kv) => {
-      const [node] = read('node', kv);
-      return !node || node.record.roles?.includes(ingressRole);
+      const node = parseRecord(clusterId, 'node', kv);
+      return !node || node.roles?.includes(ingressRole);
     });
     return { state: mayServe ? 'waiting' : 'failed', text: `${progress.text}: ${missing.text}`, advice: missing.advice };
   };

@@ -10,7 +10,7 @@ import { requestedReplicas } from '#plan/apps/rollouts/request.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { missingGrant } from './grants.ts';
 import { loginPrefix, missingLogin } from './logins.ts';
-import { validIn } from '#ops/store/mirrored-records.ts';
+import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { failedProgressOf, type Observed, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
@@ -58,11 +58,12 @@ function crashLoopChecker(clusterId: string, name: string, changed: ReadonlySet<
       const { instances, status } = observe(clusterId, mirror, record.name);
       return { service: record, instances, status: status && status.observed_mod_revision >= modRevision ? status : undefined };
     };
-    const [own] = validIn(clusterId, 'service', mirror.get(keyOf(clusterId, 'service', name))).map(recordsOf);
+    const entry = mirroredEntry(clusterId, mirror, 'service', name);
+    const own = entry && recordsOf(entry);
     if (!own?.instances.some(({ restarts }) => restarts)) return undefined;
-    const needed = [...mirror.entries(prefixOf(clusterId, 'service'))]
-      .flatMap((kv) => validIn(clusterId, 'service', kv))
-      .filter(({ record }) => mayNeed(own.service, record, changed.has(record.name)));
+    const needed = mirroredEntries(clusterId, mirror, 'service').filter(({ record }) =>
+      mayNeed(own.service, record, changed.has(record.name)),
+    );
     const found = findCrashLoop(own, needed.map(recordsOf), memory);
     ({ memory } = found);
     return found.looping && failedProgressOf(found.looping, `crash loop after ${found.looping.restarts} restarts`);
@@ -79,9 +80,9 @@ export function waitGone(context: OpContext, { services, timeoutMs }: { services
 
 function observe(clusterId: string, mirror: Mirror, service: string): Observed {
   const record = mirror.get(keyOf(clusterId, 'service', service));
-  const desired = validIn(clusterId, 'service', record)[0]?.record;
+  const desired = mirroredEntry(clusterId, mirror, 'service', service)?.record;
   const kvs = [...mirror.entries(prefixOf(clusterId, 'instance', service))];
-  const instances = kvs.flatMap((kv) => validIn(clusterId, 'instance', kv)).map((one) => one.record);
+  const instances = mirroredEntries(clusterId, mirror, 'instance', service).map((one) => one.record);
   const replicas = desired?.run && requestedReplicas(desired);
   return {
     service: record?.modRevision,
@@ -89,7 +90,7 @@ function observe(clusterId: string, mirror: Mirror, service: string): Observed {
     isUnmanaged: desired !== undefined && !desired.run,
     ...(replicas !== undefined && { replicas }),
     versions: (desired?.run?.secrets ?? []).flatMap((use) => (isReplacedInPlace(use) && use.version) || []),
-    status: validIn(clusterId, 'service-status', mirror.get(keyOf(clusterId, 'service-status', service)))[0]?.record,
+    status: mirroredEntry(clusterId, mirror, 'service-status', service)?.record,
     instances,
     unreadable: kvs.length - instances.length,
     other: (name) => observe(clusterId, mirror, name),

@@ -13,11 +13,12 @@ import type { AgentsContext } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { idsOfFound, listKind, readOne } from '#ops/store/read.ts';
+import { listKind, readOne } from '#ops/store/read.ts';
 import { inspectStore } from '#ops/store/inspect.ts';
 import { type FetchRoute, fetchRoutes } from './routes.ts';
 import { known } from '#ops/store/known.ts';
 import { readSystems, tryPairs } from './nodes.ts';
+import { recordsIn, keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /** What a caller has read on its own machine. */
 export type LocalFacts = Pick<DoctorFacts, 'agent' | 'authorities'> & Pick<StoreFacts, 'isOwn'>;
@@ -81,7 +82,11 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   const people = inspectStore(context, (store) => store.people(context.operator));
   const masterKeys = known(() => recordOf(context, 'master-keys'));
   const all = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
-    known(() => recordsOf(context, kind, ids, broken));
+    known(async () => {
+      const found = await listKind(context, kind, ids);
+      for (const one of found) if (!one.ok) broken.push(one.invalid.key);
+      return recordsIn(found);
+    });
   const backupTargets = all('backup-target');
   const [meta, format, authorities, revoked, allNodes, controllers, alive, issued, nodeCertificates, everywhere] = await Promise.all([
     known(() => recordOf(context, 'cluster')),
@@ -90,7 +95,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
     all('revoked-certificate'),
     all('node'),
     all('controller'),
-    known(async () => new Set((await listKind(context, 'liveness')).flatMap((found) => idsOfFound(found)))),
+    known(async () => new Set((await listKind(context, 'liveness')).flatMap((found) => keyIdsOf(found)))),
     all('issued-certificate'),
     all('node-certificate'),
     all('assignment'),
@@ -115,17 +120,6 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   };
 }
 
-async function recordsOf<K extends Kind>(
-  context: OpContext,
-  kind: K,
-  ids: readonly string[],
-  broken: string[],
-): Promise<RecordByKind[K][]> {
-  const found = await listKind(context, kind, ids);
-  for (const one of found) if (!one.ok) broken.push(one.invalid.key);
-  return found.flatMap((one) => (one.ok ? [one.entry.record as RecordByKind[K]] : []));
-}
-
 async function recordOf<K extends Kind>(context: OpContext, kind: K, ...ids: string[]): Promise<RecordByKind[K] | undefined> {
   const found = await readOne(context, kind, ids);
   if (found && !found.ok)
@@ -133,5 +127,5 @@ async function recordOf<K extends Kind>(context: OpContext, kind: K, ...ids: str
       where: found.invalid.key,
       next: adviceOn('invalid_record', { edit: editCommand(kind, ...ids) }),
     });
-  return found?.entry.record as RecordByKind[K] | undefined;
+  return recordIn(found);
 }

@@ -6,10 +6,11 @@ import { asPhotonError } from '#model/core/errors.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
 import { readEndpoints } from '#ops/network/endpoints.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
-import { idsOfFound, listKind, readRecords } from '#ops/store/read.ts';
+import { listKind, readRecords } from '#ops/store/read.ts';
 import type { Known, Unknown } from '#plan/core/finding.ts';
 import type { OsFacts } from '#plan/reboots/os.ts';
 import { choosePeers, type PairFacts } from '#plan/explain/doctor/pairs.ts';
+import { keyIdsOf } from '#plan/core/entries.ts';
 
 const atOnce = 32;
 /** A search for the MTU waits a second for each size that is lost. */
@@ -22,7 +23,7 @@ export function readSystems(context: AgentsContext, nodes: readonly string[]): P
 
 /** Lets each node connect to the API of its peers, and to the mesh port of one of their instances. Throws `api_denied`. */
 export async function tryPairs(context: AgentsContext, nodes: readonly string[]): Promise<PairFacts> {
-  const alive = new Set((await listKind(context, 'liveness')).flatMap(idsOfFound));
+  const alive = new Set((await listKind(context, 'liveness')).flatMap(keyIdsOf));
   const chosen = choosePeers(nodes.filter((node) => alive.has(node)));
   const names = new Map<string, string>();
   for (const one of await readRecords(context, 'instance')) {

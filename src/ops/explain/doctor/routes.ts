@@ -13,7 +13,7 @@ import {
   unroutedHost,
 } from '#plan/explain/doctor/ingress.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { entryOf, readOne } from '#ops/store/read.ts';
+import { readRecord } from '#ops/store/read.ts';
 
 /** Sends one request from the caller's machine. It does not throw. */
 export type FetchRoute = (request: RouteRequest) => Promise<RouteAnswer>;
@@ -23,8 +23,7 @@ export async function fetchRoutes(context: OpContext, nodes: readonly Node[], fe
   const facts = nodes
     .filter(({ roles }) => roles?.includes(ingressRole))
     .map(async (node) => {
-      const found = await readOne(context, 'ingress', [node.node_id]);
-      const table = (found && entryOf(found)?.record) as IngressTable | undefined;
+      const table = await readRecord(context, 'ingress', [node.node_id]);
       if (!table)
         throw new PhotonError('not_found', `node ${node.node_id} has no valid table of routes`, {
           next: `run photoncloud-ctl why node/${node.node_id}`,

@@ -2,9 +2,9 @@
 // Guarantees: an assignment names a run spec only if that exists when the assignment is written. A run spec stays while an assignment
 // names it, or may name it.
 import { specIdOf } from '#model/apps/revision.ts';
-import type { ParsedEntry } from '#model/store/entry.ts';
 import type { RunSpec } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
+import { modRevisionOf } from '#plan/core/entries.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
@@ -43,8 +43,4 @@ function withSpecId(context: PlanContext, action: ClusterAction, write: RecordWr
     else action.specs = [...(action.specs ?? []), { key, record: spec, expect: modRevision }];
   }
   return { ...write, record: { ...assignment, spec_id: spec.spec_id } };
-}
-
-function modRevisionOf(stored: ParsedEntry | undefined): number {
-  return stored ? (stored.ok ? stored.entry : stored.invalid).modRevision : 0;
 }

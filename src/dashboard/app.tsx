@@ -9,7 +9,7 @@ import { Login } from './pages/login.tsx';
 import { type PageRoute, routes } from './routes.ts';
 import { Empty, Failure, Loading, Notice, Page } from './ui/layout.tsx';
 import { Logo } from './ui/logo.tsx';
-import { Status, wordsOf } from './ui/text.tsx';
+import { QuietButton, Status, wordsOf } from './ui/text.tsx';
 
 export function App() {
   const { data: person, error } = usePerson();
@@ -22,7 +22,7 @@ export function App() {
 function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
   const connection = useLiveUpdates();
   const [location] = useLocation();
-  const logout = useMutation({ mutationFn: logOut, networkMode: 'always' });
+  const logout = useMutation({ mutationFn: logOut });
   const main = useRef<HTMLElement>(null);
   const subject = location.split('/').slice(0, 3).join('/');
   const shown = useRef(subject);
@@ -51,9 +51,7 @@ function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
             <strong>{name}</strong>
             <small className="muted">{roles.join(', ')}</small>
           </div>
-          <button type="button" className="quiet" onClick={() => logout.mutate()}>
-            Log out
-          </button>
+          <QuietButton onClick={() => logout.mutate()}>Log out</QuietButton>
         </div>
       </header>
       <main id="content" ref={main} tabIndex={-1}>

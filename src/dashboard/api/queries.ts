@@ -13,7 +13,7 @@ export const queries: QueryClient = new QueryClient({
     },
   }),
   // The browser may count as offline while it reaches the cluster. The interval is for answers that depend on the time.
-  defaultOptions: { queries: { retry: false, networkMode: 'always', refetchInterval: 30_000 } },
+  defaultOptions: { queries: { retry: false, networkMode: 'always', refetchInterval: 30_000 }, mutations: { networkMode: 'always' } },
 });
 
 interface Reading {

@@ -6,7 +6,7 @@ import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Differences } from '#dashboard/ui/changes.tsx';
 import { Empty, Field, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
-import { count, printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { count, printable, QuietButton, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Subject } from './subjects.tsx';
 
 type Entry = RecordOf<'audit-record'>;
@@ -65,9 +65,7 @@ export function Audit() {
               )}
               {found.length >= limit && (
                 <li>
-                  <button type="button" className="quiet" onClick={() => setLimit(limit + 2 * step)}>
-                    Show older records
-                  </button>
+                  <QuietButton onClick={() => setLimit(limit + 2 * step)}>Show older records</QuietButton>
                 </li>
               )}
             </ol>

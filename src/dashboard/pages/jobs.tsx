@@ -4,8 +4,8 @@ import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
-import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, Output, Sentence, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
+import { ctl, Output, Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { unknown } from '#dashboard/ui/usage.tsx';
 
 type Run = NonNullable<ResultOf<'listJobs'>[number]['last_run']>;
@@ -35,30 +35,26 @@ function JobList() {
   const jobs = useOperation('listJobs', {}, { watch: ['service', 'service-status', 'job-run'] });
   return (
     <Page title="Jobs" summary="Work that runs to completion, on request or on a schedule">
-      <Loaded query={jobs}>
-        {(found) => (
-          <Table
-            label="jobs"
-            rows={found}
-            keyOf={({ job }) => job}
-            textOf={({ job, last_run: last }) => `${job} ${last?.state}`}
-            empty={
-              <Empty title="No jobs yet">
-                <p>
-                  Paste a manifest with <code>kind: Job</code> into <Link href="/deploy">Deploy</Link>.
-                </p>
-              </Empty>
-            }
-            columns={[
-              { title: 'Job', cell: ({ job }) => <Link href={`/jobs/${job}`}>{job}</Link> },
-              { title: 'Last run', cell: ({ last_run: last }) => (last ? <RunStatus run={last} /> : <Status tone="idle">None</Status>) },
-              { title: 'Created', kind: 'detail', cell: ({ last_run: last }) => <Time at={last?.created_at} /> },
-              { title: 'Schedule', kind: 'detail', cell: scheduleOf },
-              { title: 'Next run', kind: 'number', cell: ({ next_run_at: at }) => <Time at={at} /> },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label="jobs"
+        query={jobs}
+        keyOf={({ job }) => job}
+        textOf={({ job, last_run: last }) => `${job} ${last?.state}`}
+        empty={
+          <Empty title="No jobs yet">
+            <p>
+              Paste a manifest with <code>kind: Job</code> into <Link href="/deploy">Deploy</Link>.
+            </p>
+          </Empty>
+        }
+        columns={[
+          { title: 'Job', cell: ({ job }) => <Link href={`/jobs/${job}`}>{job}</Link> },
+          { title: 'Last run', cell: ({ last_run: last }) => (last ? <RunStatus run={last} /> : <Status tone="idle">None</Status>) },
+          { title: 'Created', kind: 'detail', cell: ({ last_run: last }) => <Time at={last?.created_at} /> },
+          { title: 'Schedule', kind: 'detail', cell: scheduleOf },
+          { title: 'Next run', kind: 'number', cell: ({ next_run_at: at }) => <Time at={at} /> },
+        ]}
+      />
     </Page>
   );
 }
@@ -147,11 +143,7 @@ function RunOutput({ run, stack }: { run: Run; stack: string | undefined }) {
           <strong className="grow">{id}</strong>
           <RunStatus run={run} />
         </div>
-        {message && (
-          <p>
-            <Sentence text={message} />
-          </p>
-        )}
+        {message && <Paragraph text={message} />}
         <Loaded query={outputs}>
           {(found) =>
             found.length === 0 ? (

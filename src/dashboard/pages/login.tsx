@@ -60,14 +60,13 @@ function useLink(run: (steps: () => Promise<void>) => void): { token?: string; i
 export function Login() {
   const { data: methods } = useLoginMethods();
   const { mutate, error, isPending, isSuccess } = useMutation({
-    networkMode: 'always',
     mutationFn: (steps: () => Promise<void>) => steps(),
     // Nothing of a previous session stays in the page's memory.
     onSuccess: () => (location.pathname === '/login' ? location.replace('/') : location.reload()),
   });
   const { token, isChecking } = useLink(mutate);
   useProviderReturn(mutate);
-  const provider = useMutation({ networkMode: 'always', mutationFn: openProvider });
+  const provider = useMutation({ mutationFn: openProvider });
   const failure = provider.error ?? error;
   return (
     <main className="alone">

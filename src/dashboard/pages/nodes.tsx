@@ -4,8 +4,8 @@ import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Facts, Failure, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
-import { Table } from '#dashboard/ui/table.tsx';
-import { Command, ctl, Sentence, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
+import { Command, ctl, Paragraph, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
 import { Peers } from './peers.tsx';
 import { RebalanceProgress, StartRebalance } from './rebalance.tsx';
@@ -37,36 +37,31 @@ function NodeList() {
     >
       <RebalanceProgress />
       {usage.error && nodes.isSuccess && <Failure error={usage.error} />}
-      <Loaded query={nodes}>
-        {(found) => (
-          <Table
-            label="nodes"
-            rows={found}
-            keyOf={({ node_id: id }) => id}
-            textOf={({ node_id: id, ip, roles = [], state, intent }) => [id, ip, ...roles, state, intent].join(' ')}
-            empty={
-              <Empty title="No nodes yet">
-                <p>Create a token. It prints the command that joins a machine.</p>
-                <Command text={ctl('node', 'token', 'create')} />
-              </Empty>
-            }
-            columns={[
-              { title: 'Node', cell: ({ node_id: id }) => <Link href={`/nodes/${id}`}>{id}</Link> },
-              { title: 'State', cell: (node) => <NodeStatus node={node} /> },
-              {
-                title: 'Conditions',
-                kind: 'detail',
-                cell: ({ conditions = [] }) =>
-                  conditions.map(({ type }) => wordsOf(type)).join(', ') || <span className="muted">None</span>,
-              },
-              { title: 'Address', kind: 'detail', cell: ({ ip }) => <span className="muted">{ip}</span> },
-              { title: 'CPU', kind: 'detail', cell: share('CPU', 'cpu_millicores') },
-              { title: 'Memory', kind: 'detail', cell: share('Memory', 'memory_bytes') },
-              { title: 'Instances', kind: 'number', cell: ({ node_id: id }) => usages.get(id)?.instances ?? unknown },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label="nodes"
+        query={nodes}
+        keyOf={({ node_id: id }) => id}
+        textOf={({ node_id: id, ip, roles = [], state, intent }) => [id, ip, ...roles, state, intent].join(' ')}
+        empty={
+          <Empty title="No nodes yet">
+            <p>Create a token. It prints the command that joins a machine.</p>
+            <Command text={ctl('node', 'token', 'create')} />
+          </Empty>
+        }
+        columns={[
+          { title: 'Node', cell: ({ node_id: id }) => <Link href={`/nodes/${id}`}>{id}</Link> },
+          { title: 'State', cell: (node) => <NodeStatus node={node} /> },
+          {
+            title: 'Conditions',
+            kind: 'detail',
+            cell: ({ conditions = [] }) => conditions.map(({ type }) => wordsOf(type)).join(', ') || <span className="muted">None</span>,
+          },
+          { title: 'Address', kind: 'detail', cell: ({ ip }) => <span className="muted">{ip}</span> },
+          { title: 'CPU', kind: 'detail', cell: share('CPU', 'cpu_millicores') },
+          { title: 'Memory', kind: 'detail', cell: share('Memory', 'memory_bytes') },
+          { title: 'Instances', kind: 'number', cell: ({ node_id: id }) => usages.get(id)?.instances ?? unknown },
+        ]}
+      />
       <Peers />
     </Page>
   );
@@ -128,9 +123,7 @@ function NodeDetails({ node }: { node: NodeRecord }) {
           tone={type === 'draining' ? (reason === 'done' ? 'good' : 'busy') : 'warn'}
           title={wordsOf(type)}
         >
-          <p>
-            <Sentence text={message} />
-          </p>
+          <Paragraph text={message} />
           <small className="muted">
             <Time at={since} />
           </small>

@@ -5,7 +5,7 @@ import { useMay } from '#dashboard/api/person.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { Command, count, Status } from '#dashboard/ui/text.tsx';
+import { Command, count, QuietButton, Status } from '#dashboard/ui/text.tsx';
 import {
   byUrgency,
   Events,
@@ -79,11 +79,7 @@ function Stacks({ services }: { services: readonly ServiceSummary[] }) {
   const [limit, setLimit] = useState(12);
   const stacks = [...Map.groupBy(byUrgency(services), ({ stack }) => stack)].filter(([stack]) => stack !== undefined);
   if (stacks.length === 0) return null;
-  const more = (
-    <button type="button" className="quiet" onClick={() => setLimit(limit + 60)}>
-      Show more
-    </button>
-  );
+  const more = <QuietButton onClick={() => setLimit(limit + 60)}>Show more</QuietButton>;
   return (
     <Section title="Stacks" note={stacks.length} actions={stacks.length > limit && more}>
       <div className="stacks">

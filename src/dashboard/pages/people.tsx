@@ -10,8 +10,8 @@ import { useLoginMethods } from '#dashboard/api/person.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { InputOf, ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Failure, Field, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
-import { Table } from '#dashboard/ui/table.tsx';
+import { Empty, Failure, Field, Page, Section } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { Command, ctl, printable, Time, wordsOf } from '#dashboard/ui/text.tsx';
 
 type Credential = ResultOf<'listSessions'>[number];
@@ -28,7 +28,6 @@ const rolesOf = ({ roles }: Credential): string => roles.map(({ role, stack }) =
 export function People() {
   const { data: methods } = useLoginMethods();
   const adding = useMutation({
-    networkMode: 'always',
     async mutationFn() {
       const response = await startRegistration({ optionsJSON: await post(loginPaths.newPasskeyOptions) });
       await post(loginPaths.newPasskey, { response, name: navigator.platform || 'browser' });
@@ -86,34 +85,30 @@ function Credentials({ type, actions, error, children }: CredentialsProps) {
   return (
     <Section title={title} note={credentials.data?.length || undefined} actions={actions}>
       {error && <Failure error={error} />}
-      <Loaded query={credentials}>
-        {(found) => (
-          <Table
-            label={`${type}s`}
-            rows={found}
-            first={10}
-            keyOf={({ id }) => id}
-            textOf={(one) => `${one.user} ${one.name} ${rolesOf(one)}`}
-            empty={<Empty title={`No ${type}s yet`}>{children}</Empty>}
-            columns={[
-              {
-                title: 'Name',
-                cell: ({ user, is_current: isCurrent }) => (
-                  <>
-                    <Link href={`/audit?actor=${encodeURIComponent(user)}`}>{printable(user)}</Link>
-                    {isCurrent && <span className="muted"> · this browser</span>}
-                  </>
-                ),
-              },
-              { title: name, kind: 'detail', cell: (one) => printable(one.name ?? '') },
-              { title: 'Roles', kind: 'detail', cell: (one) => <span className="muted">{rolesOf(one)}</span> },
-              { title: 'Created', kind: 'detail', cell: ({ created_at: at }) => <Time at={at} /> },
-              { title: 'Expires', kind: 'detail', cell: ({ expires_at: at }) => <Time at={at} /> },
-              { title: 'Actions', kind: 'actions', cell: ending },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label={`${type}s`}
+        query={credentials}
+        first={10}
+        keyOf={({ id }) => id}
+        textOf={(one) => `${one.user} ${one.name} ${rolesOf(one)}`}
+        empty={<Empty title={`No ${type}s yet`}>{children}</Empty>}
+        columns={[
+          {
+            title: 'Name',
+            cell: ({ user, is_current: isCurrent }) => (
+              <>
+                <Link href={`/audit?actor=${encodeURIComponent(user)}`}>{printable(user)}</Link>
+                {isCurrent && <span className="muted"> · this browser</span>}
+              </>
+            ),
+          },
+          { title: name, kind: 'detail', cell: (one) => printable(one.name ?? '') },
+          { title: 'Roles', kind: 'detail', cell: (one) => <span className="muted">{rolesOf(one)}</span> },
+          { title: 'Created', kind: 'detail', cell: ({ created_at: at }) => <Time at={at} /> },
+          { title: 'Expires', kind: 'detail', cell: ({ expires_at: at }) => <Time at={at} /> },
+          { title: 'Actions', kind: 'actions', cell: ending },
+        ]}
+      />
     </Section>
   );
 }

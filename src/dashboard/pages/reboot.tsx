@@ -4,7 +4,7 @@ import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
-import { ctl, Sentence } from '#dashboard/ui/text.tsx';
+import { ctl, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
 
 const timeoutMs = 30 * 60_000;
 
@@ -20,9 +20,7 @@ export function SystemState({ node: { node_id: node, reboot } }: { node: RecordO
   return (
     system?.result === 'warn' && (
       <Notice tone="warn" title="System">
-        <p>
-          <Sentence text={system.message} />
-        </p>
+        <Paragraph text={system.message} />
       </Notice>
     )
   );

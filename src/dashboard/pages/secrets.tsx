@@ -4,8 +4,8 @@ import { useState } from 'react';
 import { Link, useLocation, useParams } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Field, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
-import { Table } from '#dashboard/ui/table.tsx';
+import { Empty, Field, Page, Section } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { Command, ctl, Status, Time } from '#dashboard/ui/text.tsx';
 import { ServiceLinks } from './subjects.tsx';
 
@@ -29,27 +29,23 @@ function SecretList() {
   const secrets = useOperation('listSecrets', {}, { watch });
   return (
     <Page title="Secrets" summary="Passwords, keys and certificates of services" actions={<Write />}>
-      <Loaded query={secrets}>
-        {(found) => (
-          <Table
-            label="secrets"
-            rows={found}
-            keyOf={titleOf}
-            textOf={(one) => [titleOf(one), ...one.services].join(' ')}
-            empty={
-              <Empty title="No secrets yet">
-                <Command text={commandOf('create', { name: 'db-password' }, '--generate')} />
-              </Empty>
-            }
-            columns={[
-              { title: 'Secret', cell: (one) => <Link href={`/secrets/${titleOf(one)}`}>{titleOf(one)}</Link> },
-              { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
-              { title: 'Set by', kind: 'detail', cell: ({ created_by: author }) => <span className="muted">{author}</span> },
-              { title: 'Updated', kind: 'number', cell: ({ created_at: at }) => <Time at={at} /> },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label="secrets"
+        query={secrets}
+        keyOf={titleOf}
+        textOf={(one) => [titleOf(one), ...one.services].join(' ')}
+        empty={
+          <Empty title="No secrets yet">
+            <Command text={commandOf('create', { name: 'db-password' }, '--generate')} />
+          </Empty>
+        }
+        columns={[
+          { title: 'Secret', cell: (one) => <Link href={`/secrets/${titleOf(one)}`}>{titleOf(one)}</Link> },
+          { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
+          { title: 'Set by', kind: 'detail', cell: ({ created_by: author }) => <span className="muted">{author}</span> },
+          { title: 'Updated', kind: 'number', cell: ({ created_at: at }) => <Time at={at} /> },
+        ]}
+      />
     </Page>
   );
 }
@@ -78,26 +74,22 @@ function SecretPage({ secret }: { secret: Named }) {
   return (
     <Page title={title} parents={[{ label: 'Secrets', href: '/secrets' }]} actions={actions}>
       <Section title="Versions">
-        <Loaded query={history}>
-          {(found) => (
-            <Table
-              label="versions"
-              rows={found}
-              keyOf={({ version }) => version}
-              columns={[
-                { title: 'Version', kind: 'detail', cell: ({ version }) => <code>{version}</code> },
-                {
-                  title: 'State',
-                  cell: (one) => <Status tone={one === found[0] ? 'good' : 'idle'}>{one === found[0] ? 'Current' : 'Previous'}</Status>,
-                },
-                { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
-                { title: 'Set by', kind: 'detail', cell: ({ created_by: author }) => <span className="muted">{author}</span> },
-                { title: 'Created', cell: ({ created_at: at }) => <Time at={at} /> },
-                { title: 'Actions', kind: 'actions', cell: ({ version }) => <Show secret={secret} version={version} /> },
-              ]}
-            />
-          )}
-        </Loaded>
+        <LoadedTable
+          label="versions"
+          query={history}
+          keyOf={({ version }) => version}
+          columns={[
+            { title: 'Version', kind: 'detail', cell: ({ version }) => <code>{version}</code> },
+            {
+              title: 'State',
+              cell: (one) => (one === history.data?.[0] ? <Status tone="good">Current</Status> : <Status tone="idle">Previous</Status>),
+            },
+            { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
+            { title: 'Set by', kind: 'detail', cell: ({ created_by: author }) => <span className="muted">{author}</span> },
+            { title: 'Created', cell: ({ created_at: at }) => <Time at={at} /> },
+            { title: 'Actions', kind: 'actions', cell: ({ version }) => <Show secret={secret} version={version} /> },
+          ]}
+        />
       </Section>
     </Page>
   );

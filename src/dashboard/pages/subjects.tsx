@@ -4,7 +4,7 @@ import { Link } from 'wouter';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Empty } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
+import { Paragraph, QuietButton, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 
 export type ServiceSummary = ResultOf<'listServices'>[number] & { hasProblem: boolean };
 export type Problem = ResultOf<'listProblems'>[number];
@@ -118,21 +118,15 @@ export function Problems({ problems }: { problems: ResultOf<'listProblems'> }) {
           <Status tone={severities[severity]}>{wordsOf(severity)}</Status>
           <div>
             <Subject subject={subject} />
-            <p>
-              <Sentence text={message} />
-            </p>
-            <p className="muted">
-              <Sentence text={advice} />
-            </p>
+            <Paragraph text={message} />
+            <Paragraph className="muted" text={advice} />
           </div>
           <small className="muted">{since && <Time at={since} />}</small>
         </li>
       ))}
       {problems.length > limit && (
         <li>
-          <button type="button" className="quiet" onClick={() => setLimit(limit + 50)}>
-            Show more ({problems.length - limit})
-          </button>
+          <QuietButton onClick={() => setLimit(limit + 50)}>Show more ({problems.length - limit})</QuietButton>
         </li>
       )}
     </ul>

@@ -78,7 +78,6 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
   const dryRun = dryRuns[operation];
   const preview = useOperation(dryRun as 'diffDocuments', input as never, { enabled: dryRun !== undefined && !isIncomplete, watch: [] });
   const change = useMutation({
-    networkMode: 'always',
     gcTime: 0,
     async mutationFn(confirmed: readonly string[]) {
       const result = await call(

@@ -3,7 +3,7 @@ import type { UseQueryResult } from '@tanstack/react-query';
 import { type ReactNode, useId } from 'react';
 import { Link, useLocation } from 'wouter';
 import { RequestError, statusOf } from '#dashboard/api/client.ts';
-import { Sentence, type Tone } from './text.tsx';
+import { Paragraph, Sentence, type Tone } from './text.tsx';
 
 interface PageProps {
   title: string;
@@ -89,12 +89,11 @@ export function Facts({ facts }: { facts: Record<string, ReactNode> }) {
 }
 
 /** `children`: one input, select or textarea. */
-export function Field({ label, hint, children }: { label: string; hint?: string; children: ReactNode }) {
+export function Field({ label, children }: { label: string; children: ReactNode }) {
   return (
     <label className="field">
       <span>{label}</span>
       {children}
-      {hint && <small className="muted">{hint}</small>}
     </label>
   );
 }
@@ -139,11 +138,7 @@ export function Failure({ error }: { error: Error }) {
         </p>
       )}
       {expected && <p>Expected: {expected}</p>}
-      {advice && (
-        <p>
-          <Sentence text={advice} />
-        </p>
-      )}
+      {advice && <Paragraph text={advice} />}
     </Notice>
   );
 }

@@ -1,6 +1,8 @@
 // A table that stays fast with thousands of rows: it searches all of them, and draws only the first.
+import type { UseQueryResult } from '@tanstack/react-query';
 import { type ReactNode, useState } from 'react';
-import { Empty } from './layout.tsx';
+import { Empty, Loaded } from './layout.tsx';
+import { QuietButton } from './text.tsx';
 
 export interface Column<Row> {
   title: string;
@@ -24,6 +26,11 @@ interface TableProps<Row> {
 
 const searchFrom = 10;
 const step = 100;
+
+/** A table of the rows that a query returns, with the states of `Loaded`. */
+export function LoadedTable<Row>({ query, ...table }: Omit<TableProps<Row>, 'rows'> & { query: UseQueryResult<readonly Row[]> }) {
+  return <Loaded query={query}>{(rows) => <Table rows={rows} {...table} />}</Loaded>;
+}
 
 export function Table<Row>({ label, rows, columns, keyOf, textOf, empty, first = 50 }: TableProps<Row>) {
   const [search, setSearch] = useState('');
@@ -70,9 +77,7 @@ export function Table<Row>({ label, rows, columns, keyOf, textOf, empty, first =
       {found.length > limit && (
         <p className="table-foot muted">
           {limit} of {found.length.toLocaleString('en')}
-          <button type="button" className="quiet" onClick={() => setLimit(limit + step)}>
-            Show more
-          </button>
+          <QuietButton onClick={() => setLimit(limit + step)}>Show more</QuietButton>
         </p>
       )}
     </div>

@@ -53,15 +53,20 @@ export function ctl(...words: readonly (string | number)[]): string {
   return ['photoncloud-ctl', ...quoted].join(' ');
 }
 
+/** A button that looks like text. */
+export function QuietButton(props: { onClick: () => void; children: ReactNode }) {
+  return <button type="button" className="quiet" {...props} />;
+}
+
 /** Text to copy, such as a command or a token. */
 export function Command({ text }: { text: string }) {
   const [copied, setCopied] = useState<string>();
   return (
     <div className="command">
       <code>{text}</code>
-      <button type="button" className="quiet" onClick={() => void navigator.clipboard.writeText(text).then(() => setCopied(text))}>
+      <QuietButton onClick={() => void navigator.clipboard.writeText(text).then(() => setCopied(text))}>
         {copied === text ? 'Copied' : 'Copy'}
-      </button>
+      </QuietButton>
     </div>
   );
 }
@@ -79,6 +84,15 @@ export function Sentence({ text }: { text: string }) {
           : part && <code key={at}>{part}</code>,
       )}
     </>
+  );
+}
+
+/** A `Sentence` as a paragraph of its own. */
+export function Paragraph({ text, className }: { text: string; className?: string }) {
+  return (
+    <p className={className}>
+      <Sentence text={text} />
+    </p>
   );
 }
 

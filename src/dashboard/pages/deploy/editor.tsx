@@ -3,6 +3,7 @@ import { useMutation } from '@tanstack/react-query';
 import { useRef, useState } from 'react';
 import { Failure } from '#dashboard/ui/layout.tsx';
 import { type ComposeFile, readFile, withFile } from './files.ts';
+import { QuietButton } from '#dashboard/ui/text.tsx';
 
 const example = `# Paste a compose file, or
 # drop it here with its .env
@@ -15,7 +16,6 @@ export function Editor({ files, onChange }: { files: readonly ComposeFile[]; onC
   const [selected, select] = useState(0);
   const [isTarget, setTarget] = useState(false);
   const adding = useMutation({
-    networkMode: 'always',
     gcTime: 0,
     mutationFn: async (added: File[]) => onChange((await Promise.all(added.map(readFile))).reduce(withFile, [...files])),
   });
@@ -53,9 +53,7 @@ export function Editor({ files, onChange }: { files: readonly ComposeFile[]; onC
             </button>
           ))}
           <span className="grow" />
-          <button type="button" className="quiet" onClick={addEmpty}>
-            New file
-          </button>
+          <QuietButton onClick={addEmpty}>New file</QuietButton>
           <Chooser onChoose={adding.mutate} />
         </div>
         {selected > 0 && (
@@ -66,9 +64,7 @@ export function Editor({ files, onChange }: { files: readonly ComposeFile[]; onC
               value={file.path}
               onChange={({ target }) => edit({ path: target.value })}
             />
-            <button type="button" className="quiet" onClick={remove}>
-              Remove
-            </button>
+            <QuietButton onClick={remove}>Remove</QuietButton>
           </div>
         )}
         <Code file={file} isCompose={selected === 0} onChange={(text) => edit({ text })} />
@@ -109,9 +105,7 @@ function Chooser({ onChoose }: { onChoose: (files: File[]) => void }) {
   return (
     <>
       {' '}
-      <button type="button" className="quiet" onClick={() => chooser.current?.click()}>
-        Choose files
-      </button>
+      <QuietButton onClick={() => chooser.current?.click()}>Choose files</QuietButton>
       <input
         ref={chooser}
         type="file"

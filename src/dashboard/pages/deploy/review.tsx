@@ -5,7 +5,7 @@ import { call } from '#dashboard/api/client.ts';
 import type { InputOf, ProgressOf } from '#dashboard/api/types.ts';
 import { Changes } from '#dashboard/ui/changes.tsx';
 import { Failure, Loaded, Notice } from '#dashboard/ui/layout.tsx';
-import { printable, Sentence, Status, wordsOf } from '#dashboard/ui/text.tsx';
+import { Paragraph, printable, Status, wordsOf } from '#dashboard/ui/text.tsx';
 import { directory } from './files.ts';
 
 export type StackEvent = ProgressOf<'deployStack'>;
@@ -33,9 +33,7 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
               <code className="grow">{printable(key)}</code>
               <small className="muted">{place}</small>
             </div>
-            <p className="muted">
-              <Sentence text={printable(text)} />
-            </p>
+            <Paragraph className="muted" text={printable(text)} />
           </li>
         ))}
     </ul>

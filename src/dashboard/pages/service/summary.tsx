@@ -4,9 +4,9 @@ import { Link } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { InstanceStatus, instanceTones } from '#dashboard/pages/subjects.tsx';
-import { Loaded, Section } from '#dashboard/ui/layout.tsx';
-import { Table } from '#dashboard/ui/table.tsx';
-import { Sentence, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Section } from '#dashboard/ui/layout.tsx';
+import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
+import { Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Pause } from './actions.tsx';
 import { Canary } from './canary.tsx';
 import { type OfService, rollsOut } from './service.ts';
@@ -26,32 +26,28 @@ export function Summary({ service }: OfService) {
     <>
       {rollsOut(service) && <Rollout service={service} instances={instances.data ?? []} nameOf={nameOf} />}
       <Section title="Instances">
-        <Loaded query={instances}>
-          {(found) => (
-            <Table
-              label="instances"
-              rows={found}
-              keyOf={({ instance_id: id }) => id}
-              textOf={({ instance_id: id, node_id: node, state }) => `${id} ${node} ${state}`}
-              columns={[
-                {
-                  title: 'Instance',
-                  cell: ({ instance_id: id }) => <Link href={`/services/${service.name}/logs?instance=${id}`}>{id}</Link>,
-                },
-                { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
-                { title: 'Node', kind: 'detail', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
-                {
-                  title: 'Address',
-                  kind: 'detail',
-                  cell: (one) => <span className="muted">{one.has_no_port ? one.ip : `${one.ip}:${one.port}`}</span>,
-                },
-                { title: 'Created', kind: 'detail', cell: ({ registered_at: at }) => <Time at={at} /> },
-                { title: 'Revision', kind: 'detail', cell: ({ revision }) => nameOf(revision) },
-                { title: 'Restarts', kind: 'number', cell: ({ restarts = 0 }) => restarts },
-              ]}
-            />
-          )}
-        </Loaded>
+        <LoadedTable
+          label="instances"
+          query={instances}
+          keyOf={({ instance_id: id }) => id}
+          textOf={({ instance_id: id, node_id: node, state }) => `${id} ${node} ${state}`}
+          columns={[
+            {
+              title: 'Instance',
+              cell: ({ instance_id: id }) => <Link href={`/services/${service.name}/logs?instance=${id}`}>{id}</Link>,
+            },
+            { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
+            { title: 'Node', kind: 'detail', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
+            {
+              title: 'Address',
+              kind: 'detail',
+              cell: (one) => <span className="muted">{one.has_no_port ? one.ip : `${one.ip}:${one.port}`}</span>,
+            },
+            { title: 'Created', kind: 'detail', cell: ({ registered_at: at }) => <Time at={at} /> },
+            { title: 'Revision', kind: 'detail', cell: ({ revision }) => nameOf(revision) },
+            { title: 'Restarts', kind: 'number', cell: ({ restarts = 0 }) => restarts },
+          ]}
+        />
       </Section>
       {service.routes && service.routes.length > 0 && <Routes service={service} />}
       <Suspense>{service.run && <Usage service={service} />}</Suspense>
@@ -91,11 +87,7 @@ function Rollout({ service, instances, nameOf }: OfService & { instances: readon
             <i key={at} className={tones[Math.floor(at * Math.max(1, desired / mostMarks))]} />
           ))}
         </span>
-        {message && (
-          <p className="muted">
-            <Sentence text={message} />
-          </p>
-        )}
+        {message && <Paragraph className="muted" text={message} />}
       </div>
     </Section>
   );

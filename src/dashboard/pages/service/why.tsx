@@ -5,7 +5,7 @@ import { statusOf } from '#dashboard/api/client.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { type Problem, severities } from '#dashboard/pages/subjects.tsx';
-import { Output, Sentence, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Output, Paragraph, Sentence, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { RollBack } from './actions.tsx';
 import { type OfService, recordsOf } from './service.ts';
 
@@ -90,9 +90,7 @@ function Cause({ alike: [first, ...others] }: { alike: readonly Obstacle[] }) {
       <h2>
         <Sentence text={first.message} />
       </h2>
-      <p>
-        <Sentence text={first.advice} />
-      </p>
+      <Paragraph text={first.advice} />
       {others.length > 0 && (
         <details>
           <summary>{others.length} more of this kind</summary>

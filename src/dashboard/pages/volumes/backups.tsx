@@ -4,8 +4,8 @@ import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Field, Loaded, Section } from '#dashboard/ui/layout.tsx';
-import { Table } from '#dashboard/ui/table.tsx';
+import { Empty, Field, Section } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { Command, ctl, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
 type Backups = ResultOf<'listBackups'>[number];
@@ -21,32 +21,28 @@ export function Backups() {
   const backups = useOperation('listBackups', {}, { watch: ['backup'] });
   return (
     <Section title="Backups" note="Readable: the node has restored its files. Verified: its databases have opened too">
-      <Loaded query={backups}>
-        {(found) => (
-          <Table
-            label="backups"
-            rows={found}
-            keyOf={slotOf}
-            textOf={slotOf}
-            empty={
-              <Empty title="No backups yet">
-                <p>With a target, every volume is backed up daily.</p>
-                <Command text={ctl('backup', 'target', 'add', '--help')} />
-              </Empty>
-            }
-            columns={[
-              { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
-              { title: 'Slot', kind: 'detail', cell: ({ slot }) => slot },
-              { title: 'State', cell: (one) => <State {...one} /> },
-              { title: 'Content', kind: 'detail', cell: ({ backup_content: content }) => content && contents[content] },
-              { title: 'Kept', kind: 'number', cell: ({ snapshots }) => snapshots.length },
-              { title: 'Last', cell: ({ backup_at: at }) => <Time at={at} /> },
-              { title: 'Next', kind: 'detail', cell: ({ due_at: at }) => <Time at={at} /> },
-              { title: 'Actions', kind: 'actions', cell: (one) => <Actions {...one} /> },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label="backups"
+        query={backups}
+        keyOf={slotOf}
+        textOf={slotOf}
+        empty={
+          <Empty title="No backups yet">
+            <p>With a target, every volume is backed up daily.</p>
+            <Command text={ctl('backup', 'target', 'add', '--help')} />
+          </Empty>
+        }
+        columns={[
+          { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
+          { title: 'Slot', kind: 'detail', cell: ({ slot }) => slot },
+          { title: 'State', cell: (one) => <State {...one} /> },
+          { title: 'Content', kind: 'detail', cell: ({ backup_content: content }) => content && contents[content] },
+          { title: 'Kept', kind: 'number', cell: ({ snapshots }) => snapshots.length },
+          { title: 'Last', cell: ({ backup_at: at }) => <Time at={at} /> },
+          { title: 'Next', kind: 'detail', cell: ({ due_at: at }) => <Time at={at} /> },
+          { title: 'Actions', kind: 'actions', cell: (one) => <Actions {...one} /> },
+        ]}
+      />
     </Section>
   );
 }

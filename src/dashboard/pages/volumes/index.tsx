@@ -3,8 +3,8 @@ import { Link } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Loaded, Page } from '#dashboard/ui/layout.tsx';
-import { Table } from '#dashboard/ui/table.tsx';
+import { Empty, Page } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { ctl, printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, units } from '#dashboard/ui/usage.tsx';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
@@ -17,31 +17,27 @@ export function Volumes() {
   const volumes = useOperation('listVolumes', {}, { watch: ['volume', 'service', 'move', 'backup'], everyMs: 15_000 });
   return (
     <Page title="Volumes" summary="Data moves with its service, and stays after the service is deleted">
-      <Loaded query={volumes}>
-        {(found) => (
-          <Table
-            label="volumes"
-            rows={found}
-            keyOf={({ volume, node_id: node }) => `${node} ${volume}`}
-            textOf={({ volume, node_id: node, services }) => [volume, node, ...services].join(' ')}
-            empty={
-              <Empty title="No volumes yet">
-                <p>A volume appears when an instance mounts it.</p>
-              </Empty>
-            }
-            columns={[
-              { title: 'Volume', cell: ({ volume }) => <strong className="clipped">{printable(volume)}</strong> },
-              { title: 'State', kind: 'detail', cell: stateOf },
-              { title: 'Node', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
-              { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
-              { title: 'Size', kind: 'number', cell: ({ size_bytes: size }) => <Amount of="memory_bytes" value={size} /> },
-              { title: 'Backup', kind: 'detail', cell: ({ backup_at: at }) => <Time at={at} /> },
-              { title: 'Readable backup', kind: 'detail', cell: ({ readable_backup_at: at }) => <Time at={at} /> },
-              { title: 'Actions', kind: 'actions', cell: actionOf },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label="volumes"
+        query={volumes}
+        keyOf={({ volume, node_id: node }) => `${node} ${volume}`}
+        textOf={({ volume, node_id: node, services }) => [volume, node, ...services].join(' ')}
+        empty={
+          <Empty title="No volumes yet">
+            <p>A volume appears when an instance mounts it.</p>
+          </Empty>
+        }
+        columns={[
+          { title: 'Volume', cell: ({ volume }) => <strong className="clipped">{printable(volume)}</strong> },
+          { title: 'State', kind: 'detail', cell: stateOf },
+          { title: 'Node', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
+          { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
+          { title: 'Size', kind: 'number', cell: ({ size_bytes: size }) => <Amount of="memory_bytes" value={size} /> },
+          { title: 'Backup', kind: 'detail', cell: ({ backup_at: at }) => <Time at={at} /> },
+          { title: 'Readable backup', kind: 'detail', cell: ({ readable_backup_at: at }) => <Time at={at} /> },
+          { title: 'Actions', kind: 'actions', cell: actionOf },
+        ]}
+      />
       <Moves />
       <Backups />
     </Page>

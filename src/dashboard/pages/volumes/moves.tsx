@@ -4,8 +4,8 @@ import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Field, Loaded, Section } from '#dashboard/ui/layout.tsx';
-import { Table } from '#dashboard/ui/table.tsx';
+import { Empty, Field, Section } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { ctl, printable, Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 import { Meter } from '#dashboard/ui/usage.tsx';
 
@@ -17,24 +17,20 @@ export function Moves() {
   const moves = useOperation('listMoves', {}, { watch: ['move', 'volume-order'] });
   return (
     <Section title="Moves and restores" note="of the last day">
-      <Loaded query={moves}>
-        {(found) => (
-          <Table
-            label="moves"
-            rows={found}
-            keyOf={({ move_id: id, service }) => `${service}/${id}`}
-            textOf={({ message, service }) => `${service} ${message}`}
-            empty={<Empty title="No data has moved" />}
-            columns={[
-              { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
-              { title: 'State', cell: ({ phase }) => <Status tone={tones[phase] ?? 'busy'}>{wordsOf(phase)}</Status> },
-              { title: 'Details', cell: (one) => <Details {...one} /> },
-              { title: 'Started', kind: 'detail', cell: ({ created_at: at }) => <Time at={at} /> },
-              { title: 'Actions', kind: 'actions', cell: (one) => !one.ended_at && !one.switched_at && <Cancel {...one} /> },
-            ]}
-          />
-        )}
-      </Loaded>
+      <LoadedTable
+        label="moves"
+        query={moves}
+        keyOf={({ move_id: id, service }) => `${service}/${id}`}
+        textOf={({ message, service }) => `${service} ${message}`}
+        empty={<Empty title="No data has moved" />}
+        columns={[
+          { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
+          { title: 'State', cell: ({ phase }) => <Status tone={tones[phase] ?? 'busy'}>{wordsOf(phase)}</Status> },
+          { title: 'Details', cell: (one) => <Details {...one} /> },
+          { title: 'Started', kind: 'detail', cell: ({ created_at: at }) => <Time at={at} /> },
+          { title: 'Actions', kind: 'actions', cell: (one) => !one.ended_at && !one.switched_at && <Cancel {...one} /> },
+        ]}
+      />
     </Section>
   );
 }

@@ -192,11 +192,11 @@ async function checkDirect(flags: GlobalFlags, { env, isDirect }: Host): Promise
 
 /** Wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
 function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; storeAction: StoreAction } {
+  const flagsOf = (given: unknown[]): GlobalFlags => (given.at(-1) as Command).optsWithGlobals();
   const onStore: DirectAction =
     (run, storeOf) =>
     async (...given) => {
-      const command = given.at(-1) as Command;
-      const context = await open(command.optsWithGlobals(), host, await storeOf?.(...given));
+      const context = await open(flagsOf(given), host, await storeOf?.(...given));
       try {
         ran((await run(context, ...given)) ?? exitCodes.done);
       } catch (thrown) {
@@ -209,9 +209,8 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
   const storeAction: StoreAction =
     (run) =>
     async (...given) => {
-      const command = given.at(-1) as Command;
-      await checkDirect(command.optsWithGlobals(), host);
-      const context = await openStore(command.optsWithGlobals(), host);
+      await checkDirect(flagsOf(given), host);
+      const context = await openStore(flagsOf(given), host);
       try {
         ran((await run(context, ...given)) ?? exitCodes.done);
       } catch (thrown) {
@@ -220,7 +219,6 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
         await context.store.close();
       }
     };
-  const flagsOf = (given: unknown[]): GlobalFlags => (given.at(-1) as Command).optsWithGlobals();
   const direct: DirectAction =
     (run, storeOf) =>
     async (...given) => {

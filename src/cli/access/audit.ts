@@ -6,7 +6,7 @@ import type { AuditFault, AuditFilter } from '#ops/access/audit.ts';
 import { type Action, positiveNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { renderTable, type TableRow } from '#cli/output/table.ts';
 import { printDocuments } from '#cli/output/view.ts';
 
 /** Adds `audit list` and `audit verify`. */
@@ -42,12 +42,7 @@ async function verify(context: Context): Promise<number> {
     const summary = `${count(records, 'record')} in ${count(chains, 'chain')}`;
     if (chains === 0) return terminal.out('there are no audit records: none was written yet, or all were removed\n');
     if (intact) return terminal.out(`${summary}: complete and unchanged\n`);
-    const rows = findings.map((one) => [
-      { text: faultName(one) },
-      { text: one.name },
-      { text: one.fault, tone: 'bad' as const },
-      { text: one.message },
-    ]);
+    const rows = findings.map((one): TableRow => [faultName(one), one.name, { text: one.fault, tone: 'bad' }, one.message]);
     terminal.out(renderTable(['RECORD', 'WRITER', 'FAULT', 'MEANING'], rows, terminal.colour));
     terminal.err(`${summary}: ${count(findings.length, 'fault')}\n`);
   });

@@ -2,7 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Action } from '#cli/core/command.ts';
-import { printResult } from '#cli/output/result.ts';
+import { printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 
@@ -13,10 +13,9 @@ export function addAuthCommands(program: Command, action: Action): void {
     .description('show your name in the audit, and your roles')
     .action(
       action(async (context) => {
-        const { terminal } = context;
-        printResult(context, await context.ops.whoAmI(), ({ name, roles }) => {
-          const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack].map((text) => ({ text })));
-          terminal.out(renderTable(['NAME', 'ROLE', 'STACK'], rows, terminal.colour));
+        printText(context, await context.ops.whoAmI(), ({ name, roles }) => {
+          const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack]);
+          return renderTable(['NAME', 'ROLE', 'STACK'], rows, context.terminal.colour);
         });
       }),
     );
@@ -27,7 +26,7 @@ export function addAuthCommands(program: Command, action: Action): void {
     .action(
       action(async (context, operation, { stack }) => {
         const answer = await context.ops.canI({ operation, stack });
-        printResult(context, answer, ({ reason }) => context.terminal.out(reason === undefined ? 'yes\n' : `no: ${visible(reason)}\n`));
+        printText(context, answer, ({ reason }) => (reason === undefined ? 'yes\n' : `no: ${visible(reason)}\n`));
         return answer.allowed ? exitCodes.done : exitCodes.failed;
       }),
     );

@@ -2,7 +2,6 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import type { CredentialSummary } from '#ops/access/credentials.ts';
 import { personRoles } from '#plan/access/person.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
@@ -11,8 +10,7 @@ import { type Action, collect, durationFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { stateDirectory } from '#platform/user-directories.ts';
-import { printResult } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { printResult, printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 const groups = {
@@ -36,11 +34,7 @@ export function addCredentialCommands(program: Command, action: Action, env: Env
     group
       .command(`${verb} <id>`)
       .description(`${verb} a ${name}, and the logins that came from it`)
-      .action(
-        action(async (context, id) => {
-          printResult(context, await context.ops[end]({ id }), () => context.terminal.out(`${name} ${id} ${done}\n`));
-        }),
-      );
+      .action(action(async (context, id) => printText(context, await context.ops[end]({ id }), () => `${name} ${id} ${done}\n`)));
   }
 }
 
@@ -63,15 +57,9 @@ function addCreateCommand(group: Command, action: Action): void {
     );
 }
 
-function printList(context: Context, all: CredentialSummary[]): number {
-  const { terminal } = context;
-  printResult(context, all, () => {
-    const rows = all.map((one) =>
-      [one.id, one.created_by ?? one.user, describeRoles(one.roles), one.name ?? '', one.expires_at].map((text) => ({ text })),
-    );
-    terminal.out(renderTable(['ID', 'PERSON', 'ROLES', 'NAME', 'EXPIRES'], rows, terminal.colour));
-  });
-  return exitCodes.done;
+function printList(context: Context, all: CredentialSummary[]): void {
+  const rowOf = (one: CredentialSummary) => [one.id, one.created_by ?? one.user, describeRoles(one.roles), one.name ?? '', one.expires_at];
+  printTable(context, all, ['ID', 'PERSON', 'ROLES', 'NAME', 'EXPIRES'], rowOf);
 }
 
 async function dashboard(context: Context, env: Environment): Promise<void> {

@@ -166,9 +166,6 @@ export function readText(file: string): string {
 /** Rebuilds the error that the operation has thrown. An internal one of the controller is none of this program. */
 export function fromApiError({ advice: next, code, detail, expected, grant_needed: grant, path: where }: ApiError): PhotonError {
   if (grant) return Object.assign(new GrantNeeded(grant.requests as AccessRequest[], grant.may_grant), { message: detail, next });
-  return new PhotonError(errorCodes.find((one) => one === code && one !== 'internal') ?? 'process_failed', detail, {
-    ...(where !== undefined && { where }),
-    ...(expected !== undefined && { expected }),
-    ...(next !== undefined && { next }),
-  });
+  const known = errorCodes.find((one) => one === code && one !== 'internal');
+  return new PhotonError(known ?? 'process_failed', detail, { where, expected, next });
 }

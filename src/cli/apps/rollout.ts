@@ -11,7 +11,7 @@ import { allowFlag, type GrantFlags, withConsent } from '#cli/output/host-access
 import { describeDifference } from '#ops/store/differences.ts';
 import { readCanaryCalls } from '#cli/output/canary.ts';
 import { ageOf, programOf, stateCell } from '#cli/output/columns.ts';
-import { printResult, printsData } from '#cli/output/result.ts';
+import { printResult, printsData, printTable, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
@@ -70,7 +70,7 @@ export async function finishChanges<R extends Changed>(
   timeoutMs?: number,
 ): Promise<number> {
   const all = Array.isArray(result) ? result : [result];
-  printResult(context, result, () => context.terminal.out(all.map((one) => `${one.kind}/${one.id} ${describe(one)}\n`).join('')));
+  printText(context, result, () => all.map((one) => `${one.kind}/${one.id} ${describe(one)}\n`).join(''));
   return timeoutMs === undefined ? exitCodes.done : waitFor(context, all.map(targetOf), timeoutMs);
 }
 
@@ -99,21 +99,17 @@ export function describeUndone({ changed, differences, grant, id, resumed, secre
 }
 
 async function history(context: Context, service: string): Promise<void> {
-  const { clock, output, terminal } = context;
-  printResult(context, await context.ops.rolloutHistory({ service }), (revisions) => {
-    const wide = output === 'wide';
-    const header = ['NUMBER', 'REVISION', 'RUNS', 'RESTART', 'AGE', ...(wide ? ['DIGEST'] : []), 'NOTE'];
-    const rows = revisions.map((record) => [
-      { text: String(record.number ?? '') },
-      { text: record.revision },
-      { text: programOf(record.spec.run) + (record.followed ? ` (${record.image_digest?.split('@sha256:')[1]?.slice(0, 12)})` : '') },
-      { text: String(record.spec.restart ?? '') },
-      { text: ageOf(record.created_at, clock.now()) },
-      ...(wide ? [{ text: record.image_digest ?? '' }] : []),
-      record.failed ? ({ text: 'failed', tone: 'bad' } as const) : { text: record.current ? 'current' : '' },
-    ]);
-    terminal.out(renderTable(header, rows, terminal.colour));
-  });
+  const wide = context.output === 'wide';
+  const header = ['NUMBER', 'REVISION', 'RUNS', 'RESTART', 'AGE', ...(wide ? ['DIGEST'] : []), 'NOTE'];
+  printTable(context, await context.ops.rolloutHistory({ service }), header, (record) => [
+    String(record.number ?? ''),
+    record.revision,
+    programOf(record.spec.run) + (record.followed ? ` (${record.image_digest?.split('@sha256:')[1]?.slice(0, 12)})` : ''),
+    String(record.spec.restart ?? ''),
+    ageOf(record.created_at, context.clock.now()),
+    ...(wide ? [record.image_digest ?? ''] : []),
+    record.failed ? { text: 'failed', tone: 'bad' } : record.current ? 'current' : '',
+  ]);
 }
 
 async function status(context: Context, service: string, waitMs?: number): Promise<number> {
@@ -129,14 +125,16 @@ async function status(context: Context, service: string, waitMs?: number): Promi
   printResult(context, { ...result, ...(calls && { calls }) }, ({ rollout, ready, desired, updated, observed, obstacle }) => {
     if (!rollout) return terminal.out(`${service}: waiting for a controller\n`);
     const from = rollout.from_revision === undefined ? '' : `${rollout.from_revision} → `;
+    const state = rollout.canary ? ({ text: 'canary', tone: 'warn' } as const) : stateCell(rollout.state);
+    const message = [rollout.message, obstacle].filter(Boolean).join('; ') || (observed ? '' : 'waiting for a controller');
     const row = [
-      { text: service },
-      rollout.canary ? ({ text: 'canary', tone: 'warn' } as const) : stateCell(rollout.state),
-      { text: `${from}${rollout.revision}` },
-      { text: `${ready}/${desired}` },
-      { text: String(updated) },
-      { text: ageOf(rollout.since, clock.now()) },
-      { text: [rollout.message, obstacle].filter(Boolean).join('; ') || (observed ? '' : 'waiting for a controller') },
+      service,
+      state,
+      `${from}${rollout.revision}`,
+      `${ready}/${desired}`,
+      String(updated),
+      ageOf(rollout.since, clock.now()),
+      message,
     ];
     terminal.out(renderTable(['SERVICE', 'ROLLOUT', 'REVISION', 'READY', 'UPDATED', 'SINCE', 'MESSAGE'], [row], terminal.colour));
     const next = rollout.canary?.ready_at === undefined ? [] : [`next: ${adviceOn('canary_waiting', { service })}`];

@@ -8,7 +8,7 @@ import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
-import { printResult } from '#cli/output/result.ts';
+import { printResult, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { showWait } from '#cli/output/wait.ts';
@@ -45,8 +45,10 @@ export function addBackupCommands(program: Command, action: Action, stdin: () =>
     .option('--target <name>', 'in this target; by default that of the newest backup')
     .action(
       action(async (context, slots, { target }) => {
-        printResult(context, await context.ops.readBackupAccess({ slots, target }), ({ password, repository }) =>
-          context.terminal.out(`RESTIC_REPOSITORY=${repository}\nRESTIC_PASSWORD=${password}\n`),
+        printText(
+          context,
+          await context.ops.readBackupAccess({ slots, target }),
+          ({ password, repository }) => `RESTIC_REPOSITORY=${repository}\nRESTIC_PASSWORD=${password}\n`,
         );
       }),
     );
@@ -69,13 +71,7 @@ async function list(context: Context, slots: string | undefined): Promise<void> 
   const { colour, err, out } = context.terminal;
   printResult(context, await context.ops.listBackups({ slots }), (found) => {
     const [head = [], ...rows] = (slots === undefined ? slotTable : snapshotTable)(found, context.clock.now());
-    out(
-      renderTable(
-        head,
-        rows.map((row) => row.map((text) => ({ text }))),
-        colour,
-      ),
-    );
+    out(renderTable(head, rows, colour));
     err(changingFilesNote(found));
     for (const problem of found.flatMap((one) => one.problems)) err(`${paint(visible(problem), 'warn', colour)}\n`);
   });

@@ -1,11 +1,9 @@
 // backup target add|list|remove: manages the places for backups. Keys never come from arguments.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import { type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import { type Action, idArgument, wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { printResult } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 const staysOnNode =
@@ -32,11 +30,8 @@ export function addTargetCommands(parent: Command, action: Action, stdin: () => 
           context.terminal.err(
             `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,
           );
-        return done(
-          context,
-          added,
-          `saved, but not tested. Volumes are backed up daily unless they opt out. To test it: photoncloud-ctl backup run SERVICE${note}`,
-        );
+        const next = 'Volumes are backed up daily unless they opt out. To test it: photoncloud-ctl backup run SERVICE';
+        printText(context, added, () => `backup-target/${added.name} saved, but not tested. ${next}${note}\n`);
       }),
     );
   group
@@ -48,7 +43,7 @@ export function addTargetCommands(parent: Command, action: Action, stdin: () => 
     .description('remove a target and its keys; its files stay')
     .addArgument(idArgument('backup-target', '<name>'))
     .option('--force', 'also if it has backups, or services use it', false)
-    .action(action(async (context, name, { force }) => done(context, await context.ops.removeBackupTarget({ name, force }), 'removed')));
+    .action(action((context, name, { force }) => remove(context, name, force)));
 }
 
 /** Asks for the keys of a target, or takes them from `input`. Throws `invalid_argument` for a wrong location. */
@@ -65,17 +60,14 @@ export async function readKeys(
   return lines.length === 2 && lines.every(Boolean) ? { accessKeyId: lines[0], secretAccessKey: lines[1] } : {};
 }
 
-function done(context: Context, result: { name: string }, text: string): number {
-  printResult(context, result, ({ name }) => context.terminal.out(`backup-target/${name} ${text}\n`));
-  return exitCodes.done;
+async function remove(context: Context, name: string, force: boolean): Promise<void> {
+  printText(context, await context.ops.removeBackupTarget({ name, force }), (removed) => `backup-target/${removed.name} removed\n`);
 }
 
 async function list(context: Context): Promise<void> {
-  const { colour, out } = context.terminal;
-  printResult(context, await context.ops.listBackupTargets(), (targets) => {
-    const rows = targets.map(({ backups, is_default: isDefault, location, min_retention_days: days, name, services, type }) =>
-      [name, type, location, isDefault ? 'yes' : 'no', `${days}d`, String(backups), services.join(',')].map((text) => ({ text })),
-    );
-    out(renderTable(['NAME', 'TYPE', 'LOCATION', 'DEFAULT', 'MIN RETENTION', 'BACKUPS', 'SERVICES'], rows, colour));
+  const header = ['NAME', 'TYPE', 'LOCATION', 'DEFAULT', 'MIN RETENTION', 'BACKUPS', 'SERVICES'];
+  printTable(context, await context.ops.listBackupTargets(), header, (target) => {
+    const { backups, is_default: isDefault, location, min_retention_days: days, name, services, type } = target;
+    return [name, type, location, isDefault ? 'yes' : 'no', `${days}d`, String(backups), services.join(',')];
   });
 }

@@ -11,7 +11,7 @@ import { visible } from '#platform/terminal.ts';
 import { type CaOptions, type Generation, nextGeneration, recordFirstKeys, recordGeneration } from './ca-generation.ts';
 
 /** Creates the first CA of a cluster. */
-export async function initCa(context: DirectContext, options: CaOptions): Promise<number> {
+export async function initCa(context: DirectContext, options: CaOptions): Promise<void> {
   await context.ops.checkNoCa();
   const generation = await nextGeneration(context, options, []);
   const recorded = await recordFirstKeys(context, options, generation, (facts) => context.ops.addFirstCa(facts));
@@ -20,7 +20,6 @@ export async function initCa(context: DirectContext, options: CaOptions): Promis
     printGeneration(context, generation);
   });
   printWarnings(context, recorded);
-  return exitCodes.done;
 }
 
 /** Creates and publishes the next CA. */

@@ -10,8 +10,8 @@ import type { WarningEvent } from '#ops/core/stream.ts';
 import type { InventoryEntry } from '#plan/certificates/inventory.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, stateCell, untilOf } from '#cli/output/columns.ts';
-import { follow, printResult, printWarnings } from '#cli/output/result.ts';
-import { type Cell, renderTable } from '#cli/output/table.ts';
+import { follow, printResult, printText, printWarnings } from '#cli/output/result.ts';
+import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
 
 function resultOf<R>(context: Context, operation: AsyncGenerator<WarningEvent, R>): Promise<R> {
@@ -19,29 +19,26 @@ function resultOf<R>(context: Context, operation: AsyncGenerator<WarningEvent, R
 }
 
 /** Prints a table of the current certificates. */
-export async function list(context: Context, filter: CertificateFilter): Promise<number> {
+export async function list(context: Context, filter: CertificateFilter): Promise<void> {
   const { clock, terminal } = context;
   printResult(context, await resultOf(context, context.ops.listCertificates(filter)), (rows) => {
     if (rows.length === 0) return terminal.err('no certificates found\n');
-    const cells = rows.map((one): Cell[] => [
-      { text: one.holder },
-      { text: one.node_id ?? '' },
-      stateCell(one.state),
-      untilOf(one.expires_at, clock.now()),
-      { text: one.ca_id ?? '' },
-      { text: one.fingerprint_sha256 },
+    const cells = rows.map(({ ca_id: ca = '', expires_at: end, fingerprint_sha256: fingerprint, holder, node_id: node = '', state }) => [
+      holder,
+      node,
+      stateCell(state),
+      untilOf(end, clock.now()),
+      ca,
+      fingerprint,
     ]);
     terminal.out(renderTable(['HOLDER', 'NODE', 'STATE', 'EXPIRES', 'CA', 'FINGERPRINT'], cells, terminal.colour));
   });
-  return exitCodes.done;
 }
 
 /** Prints all details of the matching certificates. */
 export async function show(context: Context, name: string): Promise<void> {
-  const { clock, terminal } = context;
-  printResult(context, await resultOf(context, context.ops.findCertificates({ name })), (found) =>
-    terminal.out(found.map((one) => describeCertificate(one, clock.now())).join('\n')),
-  );
+  const found = await resultOf(context, context.ops.findCertificates({ name }));
+  printText(context, found, () => found.map((one) => describeCertificate(one, context.clock.now())).join('\n'));
 }
 
 function describeCertificate(one: InventoryEntry, nowMs: number): string {
@@ -81,8 +78,10 @@ export async function renew(context: Context, input: Omit<CertificateSelector, '
 }
 
 function printChanged(context: Context, result: CertificatesChanged, effect: string): number {
-  printResult(context, result, ({ holder, certificates, action }) =>
-    context.terminal.out(`${holder}: ${count(certificates.length, 'certificate')} ${action}; ${effect}\n`),
+  printText(
+    context,
+    result,
+    ({ holder, certificates, action }) => `${holder}: ${count(certificates.length, 'certificate')} ${action}; ${effect}\n`,
   );
   return exitCodes.done;
 }
@@ -105,7 +104,7 @@ export async function root(context: Context): Promise<void> {
     (await context.ops.listRecords({ kind })).flatMap(({ record, valid }) => (valid ? [record as T] : []));
   const [authorities, controllers] = await Promise.all([recordsOf<CertificateAuthorities>('ca'), recordsOf<Controller>('controller')]);
   const pem = await askForTrustedRoots(controllers, authorities[0]);
-  printResult(context, { roots_pem: pem }, () => context.terminal.out(pem));
+  printText(context, { roots_pem: pem }, () => pem);
 }
 
 async function readPemFile(file: string): Promise<string> {

@@ -1,7 +1,6 @@
 // Ids of records for completion in a shell.
 // Guarantees: never fails, and by default waits less than a second for the store. Keeps ids for some seconds in files that only this user can read. If
 // the store does not answer, returns the last known ones.
-import { createHash } from 'node:crypto';
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { makeDirectory } from '#platform/system/files.ts';
@@ -16,6 +15,7 @@ import type { Context, StoreContext } from '#cli/core/context.ts';
 import { cacheDirectory } from '#platform/user-directories.ts';
 import { clusterOf, type Environment, type GlobalFlags, resolveSettings } from '#cli/core/options.ts';
 import type { Records } from './line.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 
 export interface Openers {
   open: (flags: GlobalFlags) => Promise<StoreContext>;
@@ -31,7 +31,7 @@ const harmless = /^[\w.:@%+,/-]+$/;
 
 export async function idsOf(records: Records, flags: GlobalFlags, env: Environment, { open, openApi }: Openers): Promise<string[]> {
   const timeout = env['PHOTONCLOUD_COMPLETION_TIMEOUT'] ?? storeTimeout;
-  const digestOf = (value: object): string => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16);
+  const digestOf = (value: object): string => sha256Hex(JSON.stringify(value)).slice(0, 16);
   try {
     const chosen = await chooseApi(flags, env);
     if (chosen)

@@ -19,7 +19,7 @@ export async function explainRefusal(thrown: unknown, connection: StoreOptions, 
 /** Permissions cover one cluster, so a mistyped cluster id looks like missing permissions. */
 function withCluster({ code, message, where, next, cause }: PhotonError, clusterId: string): PhotonError {
   const check = `Check that the cluster is ${clusterId} (--cluster)`;
-  return new PhotonError(code, message, { ...(where !== undefined && { where }), next: next ? `${check}. ${next}` : check, cause });
+  return new PhotonError(code, message, { where, next: next ? `${check}. ${next}` : check, cause });
 }
 
 async function foreignCertificate({ certFile }: StoreOptions, clusterId: string): Promise<PhotonError | undefined> {

@@ -47,12 +47,8 @@ export function limitStore(store: Store, endpoints: readonly string[], timeoutMs
       return await Promise.race([call, promise]);
     } catch (thrown) {
       if (thrown instanceof PhotonError && thrown.code.startsWith('store_') && !thrown.where?.includes(where)) {
-        throw new PhotonError(thrown.code, thrown.message, {
-          where,
-          ...(thrown.expected !== undefined && { expected: thrown.expected }),
-          next: thrown.next ?? hint,
-          cause: thrown,
-        });
+        const { code, expected, message, next = hint } = thrown;
+        throw new PhotonError(code, message, { where, expected, next, cause: thrown });
       }
       throw thrown;
     } finally {

@@ -1,4 +1,5 @@
 // Reads documents from files, directories and stdin.
+import { isUtf8 } from 'node:buffer';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
@@ -30,9 +31,6 @@ async function readText(path: string): Promise<string> {
 }
 
 function decode(bytes: Uint8Array, where: string): string {
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
-  } catch {
-    throw new PhotonError('invalid_record', 'is not UTF-8 text', { where });
-  }
+  if (isUtf8(bytes)) return new TextDecoder().decode(bytes);
+  throw new PhotonError('invalid_record', 'is not UTF-8 text', { where });
 }

@@ -3,15 +3,14 @@ import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange } from '#model/core/generated.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import type { Wait } from '#ops/store/wait-rows.ts';
-import { showWait } from '#cli/output/wait.ts';
+import { followWait } from '#cli/output/wait.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import { parseImage } from '#plan/databases/engines.ts';
 import { type Action, onService, positiveNumber, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { printResult, progressContext } from '#cli/output/result.ts';
+import { printResult, printText, progressContext } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 import { printWritten } from '#cli/output/written.ts';
@@ -85,7 +84,7 @@ function addChanges(db: Command, action: Action): void {
         onService(action)(async (context, server, stack) => {
           const result = await context.ops.allowDatabases({ server, stack, allow });
           const may = allow ? 'may create databases' : 'may create no further databases';
-          printResult(context, result, () => context.terminal.out(`the stack ${stack} ${may} on ${server}\n`));
+          printText(context, result, () => `the stack ${stack} ${may} on ${server}\n`);
         }),
       );
   db.command('rotate <server>')
@@ -97,10 +96,10 @@ function addChanges(db: Command, action: Action): void {
         const started = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
           context.ops.startDatabaseRotation({ server, database, ...consent }),
         );
-        const { code = exitCodes.done } = await showChange(context, server, started);
+        const { code } = await showChange(context, server, started);
         if (code !== exitCodes.done) return code;
         const rotated = started.databases;
-        printResult(context, rotated, () => context.terminal.out(rotated.map((name) => `${name} has a new password\n`).join('')));
+        printText(context, rotated, () => rotated.map((name) => `${name} has a new password\n`).join(''));
         return exitCodes.done;
       }),
     );
@@ -114,8 +113,10 @@ function addChanges(db: Command, action: Action): void {
         if (code !== exitCodes.done) return code;
         const volume = change?.upgrade?.previous_volume;
         const kept = volume === undefined ? ' already' : `; the volume ${volume} keeps its previous data`;
-        printResult(context, { server, image: started.image, previous_volume: volume }, () =>
-          context.terminal.out(`${server} runs ${started.image}${visible(kept)}\n`),
+        printText(
+          context,
+          { server, image: started.image, previous_volume: volume },
+          () => `${server} runs ${started.image}${visible(kept)}\n`,
         );
         return exitCodes.done;
       }),
@@ -124,8 +125,8 @@ function addChanges(db: Command, action: Action): void {
     .description('cancel the upgrade or the rotation of SERVER, or acknowledge its failure')
     .action(
       onService(action)(async (context, server) => {
-        printResult(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
-          context.terminal.out(changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n'),
+        printText(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
+          changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n',
         );
       }),
     );
@@ -136,25 +137,23 @@ async function showChange(
   context: Context,
   server: string,
   { request_id: id, under_way: isUnderWay }: RequestedChange,
-): Promise<{ code?: number; change?: DatabaseChange | undefined }> {
+): Promise<{ code: number; change: DatabaseChange | undefined }> {
   if (isUnderWay) progressContext(context).terminal.out('it is under way already\n');
-  const last: { change?: DatabaseChange | undefined } = {};
-  async function* wait(): Wait {
-    const result = yield* context.ops.waitDatabaseChange({ server, request_id: id });
-    last.change = result.change;
-    return result;
-  }
-  const code = await showWait(context, wait(), forEverMs);
-  for (const line of last.change?.output ?? []) context.terminal.err(`${visible(line)}\n`);
+  const { change, code } = await followWait(context, context.ops.waitDatabaseChange({ server, request_id: id }), forEverMs);
+  for (const line of change?.output ?? []) context.terminal.err(`${visible(line)}\n`);
   if (code === exitCodes.interrupted) context.terminal.err(`To cancel it: photoncloud-ctl db cancel ${server}\n`);
-  return { code, ...last };
+  return { code, change };
 }
 
 function tableOf(servers: readonly ListedServer[], colour: boolean): string {
   const rows = servers.flatMap(({ databases, image, server, state }) =>
-    (databases.length > 0 ? databases : [{ database: '', services: [] }]).map(({ database, services }) =>
-      [server, image, state, database, services.join(',')].map((text) => ({ text })),
-    ),
+    (databases.length > 0 ? databases : [{ database: '', services: [] }]).map((one) => [
+      server,
+      image,
+      state,
+      one.database,
+      one.services.join(','),
+    ]),
   );
   return renderTable(['SERVER', 'IMAGE', 'STATE', 'DATABASE', 'SERVICES'], rows, colour);
 }

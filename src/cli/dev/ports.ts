@@ -8,6 +8,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { listeningPorts } from '#platform/system/procfs.ts';
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { parseJson } from '#model/core/json.ts';
 
 export const host = '127.0.0.1';
 
@@ -39,7 +40,7 @@ const programPortCount = 10;
 /** Reserves the ports of the cluster in `dir` until the caller calls `release`. */
 export async function reservePorts(dir: string): Promise<{ ports: Ports; release: () => void }> {
   const file = path.join(dir, 'ports.json');
-  const before = await readJson<Ports>(file);
+  const before = parseJson(await readFile(file, 'utf8').catch(() => undefined)) as Ports | undefined;
   const { first, holder } = await reserveBlock(before?.services);
   try {
     const { services: _previous, ...programs }: Partial<Ports> & ProgramPorts = before ?? (await choosePorts(first));
@@ -82,14 +83,6 @@ async function choosePorts(first: number): Promise<ProgramPorts> {
     ports[name] = next++;
   }
   return ports;
-}
-
-async function readJson<T>(file: string): Promise<T | undefined> {
-  try {
-    return JSON.parse(await readFile(file, 'utf8')) as T;
-  } catch {
-    return undefined;
-  }
 }
 
 function portInUse(port: number): PhotonError {

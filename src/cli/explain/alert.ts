@@ -1,10 +1,8 @@
 // alert add|list|test|delete: manages the channels that get alerts.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import { type Action, collect, durationFlag, idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { follow, printResult } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { follow, printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 export function addAlertCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
@@ -42,17 +40,13 @@ export function addAlertCommands(program: Command, action: Action, stdin: () => 
   );
 }
 
-function done(context: Context, result: { name: string }, text: string): number {
-  printResult(context, result, ({ name }) => context.terminal.out(`alert-channel/${name} ${text}\n`));
-  return exitCodes.done;
+function done(context: Context, result: { name: string }, text: string): void {
+  printText(context, result, ({ name }) => `alert-channel/${name} ${text}\n`);
 }
 
 async function list(context: Context): Promise<void> {
-  const { colour, out } = context.terminal;
-  printResult(context, await context.ops.listAlertChannels(), (channels) => {
-    const rows = channels.map(({ delay_s: delayS, failure, format, host, name, open, to }) =>
-      [name, format, to?.join(',') ?? host, `${delayS}s`, `${open}`, failure?.problem ?? ''].map((text) => ({ text })),
-    );
-    out(renderTable(['NAME', 'FORMAT', 'TO', 'DELAY', 'OPEN', 'FAILURE'], rows, colour));
+  printTable(context, await context.ops.listAlertChannels(), ['NAME', 'FORMAT', 'TO', 'DELAY', 'OPEN', 'FAILURE'], (channel) => {
+    const { delay_s: delayS, failure, format, host, name, open, to } = channel;
+    return [name, format, to?.join(',') ?? host, `${delayS}s`, `${open}`, failure?.problem ?? ''];
   });
 }

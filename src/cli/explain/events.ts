@@ -1,6 +1,5 @@
 // events [-f] [--for KIND/ID]: prints events, newest last; with -f also new ones until interrupted.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import type { EventDocument } from '#ops/explain/events.ts';
 import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -34,7 +33,7 @@ async function printRecent(context: Context, subject: string | undefined): Promi
   });
 }
 
-async function printNew(context: Context, subject: string | undefined): Promise<number> {
+async function printNew(context: Context, subject: string | undefined): Promise<void> {
   const { clock, output, terminal } = context;
   const printRows = growingTable(terminal);
   await follow(context.ops.followEvents({ subject }), (batch) => {
@@ -46,10 +45,7 @@ async function printNew(context: Context, subject: string | undefined): Promise<
     const { header, rows } = recordTable('event', shown.map(tableRecord), viewOf(clock.now()), output === 'wide');
     // An age would be outdated at once: prints the time instead.
     const times = shown.map(({ last_at: at }) => `${at.slice(0, 10)} ${at.slice(11, 19)}`);
-    printRows(
-      ['TIME', ...header.slice(1)],
-      rows.map((row, at) => [{ text: times[at] ?? '' }, ...row.slice(1)]),
-    );
+    const timed = rows.map((row, at) => [times[at] ?? '', ...row.slice(1)]);
+    printRows(['TIME', ...header.slice(1)], timed);
   });
-  return exitCodes.done;
 }

@@ -5,7 +5,7 @@ import type { Event, ServiceInstance } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { hasFailed } from '#plan/logs/subjects.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
-import type { Explanation, Obstacle, Step } from '#plan/explain/why/parts.ts';
+import type { Explanation, Obstacle } from '#plan/explain/why/parts.ts';
 import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { readCanaryCalls } from '#cli/output/canary.ts';
@@ -43,25 +43,17 @@ const margin = 10;
 function textOf(context: Context, { kind, id, desired, actual, blocked, next, history }: Explanation): string {
   const { colour } = context.terminal;
   const nowMs = context.clock.now();
-  const lines = [`${kind}/${id}`];
-  const section = (title: string, texts: readonly string[]): void => {
-    for (const [at, text] of texts.entries()) lines.push(`${(at === 0 ? title : '').padEnd(margin)}${text}`);
+  const sections = {
+    desired: desired.map(visible),
+    actual: actual.map(visible),
+    blocked: blocked.flatMap((one) => obstacleLines(one, nowMs, colour)),
+    next: next.map(({ action, when }) => visible(`${whenText(when, nowMs)}: ${action}`)),
+    history: history.map((event) => visible(eventText(event, kind, id, nowMs))),
   };
-  section('desired', desired.map(visible));
-  section('actual', actual.map(visible));
-  section(
-    'blocked',
-    blocked.flatMap((one) => obstacleLines(one, nowMs, colour)),
+  const lines = Object.entries(sections).flatMap(([title, texts]) =>
+    texts.map((text, at) => (at === 0 ? title : '').padEnd(margin) + text),
   );
-  section(
-    'next',
-    next.map((step) => visible(stepText(step, nowMs))),
-  );
-  section(
-    'history',
-    history.map((event) => visible(eventText(event, kind, id, nowMs))),
-  );
-  return `${lines.join('\n')}\n`;
+  return `${[`${kind}/${id}`, ...lines].join('\n')}\n`;
 }
 
 function obstacleLines({ subject, reason, message, since, retry_at: retryAt, advice }: Obstacle, nowMs: number, colour: boolean): string[] {
@@ -71,10 +63,6 @@ function obstacleLines({ subject, reason, message, since, retry_at: retryAt, adv
     `${visible(subject)}: ${paint(visible(reason), 'bad', colour)}${sinceText}: ${visible(message)}${retryText}`,
     `  do: ${visible(advice)}`,
   ];
-}
-
-function stepText({ action, when }: Step, nowMs: number): string {
-  return `${whenText(when, nowMs)}: ${action}`;
 }
 
 /** Formats a timestamp as `in 12s`, and returns other texts unchanged. */

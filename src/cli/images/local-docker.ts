@@ -116,9 +116,7 @@ export class LocalDocker {
   async #output(task: string, child: ChildProcessWithoutNullStreams, next?: string): Promise<string> {
     const [code, output, problem] = await Promise.all([this.#ended(child), buffer(child.stdout), buffer(child.stderr)]);
     if (code === 0) return output.toString('utf8');
-    throw new PhotonError('process_failed', `could not ${task} on this machine: ${problem.toString('utf8').trim()}`, {
-      ...(next && { next }),
-    });
+    throw new PhotonError('process_failed', `could not ${task} on this machine: ${problem.toString('utf8').trim()}`, { next });
   }
 }
 

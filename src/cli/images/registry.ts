@@ -2,8 +2,7 @@
 import { type Command, Option } from '@commander-js/extra-typings';
 import { loginTitle } from '#ops/images/registries.ts';
 import type { Action } from '#cli/core/command.ts';
-import { printResult } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { printResult, printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 export function addRegistryCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
@@ -33,11 +32,9 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
     .description('list the logins, without user names and passwords')
     .action(
       action(async (context) => {
-        const { terminal } = context;
-        printResult(context, await context.ops.listLogins(), (logins) => {
-          const rows = logins.map((one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by].map((text) => ({ text })));
-          terminal.out(renderTable(['REGISTRY', 'STACK', 'UPDATED', 'BY'], rows, terminal.colour));
-        });
+        const logins = await context.ops.listLogins();
+        const header = ['REGISTRY', 'STACK', 'UPDATED', 'BY'];
+        printTable(context, logins, header, (one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by]);
       }),
     );
   group
@@ -47,7 +44,7 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
     .action(
       action(async (context, registry, { stack }) => {
         const deleted = await context.ops.logoutRegistry({ registry, stack });
-        printResult(context, deleted, () => context.terminal.out(`login for ${loginTitle(deleted)} deleted\n`));
+        printText(context, deleted, () => `login for ${loginTitle(deleted)} deleted\n`);
       }),
     );
 }

@@ -6,7 +6,7 @@ import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { Action } from '#cli/core/command.ts';
 import { addSealCommands } from '#cli/secrets/master-key.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { printResult } from '#cli/output/result.ts';
+import { printResult, printText } from '#cli/output/result.ts';
 import type { CaPlace } from '#install/backup/backup.ts';
 import type { Reconnected } from '#install/recovery/reconnect-cluster.ts';
 import type { DirectContext } from '#cli/core/context.ts';
@@ -50,7 +50,7 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
     action.direct(async (context, options) => {
       const { recoveryKeyText } = await import('#install/backup/backup-file.ts');
       await (await import('#install/backup/backup.ts')).replaceRecoveryKey(context, await placeOf(options), (key) =>
-        printResult(context, key, () => context.terminal.out(recoveryKeyText(key.recovery_key))),
+        printText(context, key, () => recoveryKeyText(key.recovery_key)),
       );
       context.terminal.err('The controllers write a backup for this key within five minutes. Earlier backups need the previous key.\n');
     }),
@@ -81,7 +81,7 @@ function addRestoreCommands(cluster: Command, action: Action, env: Environment):
       action(async (context) => {
         const result = await context.ops.confirmRestore();
         const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';
-        printResult(context, result, () => context.terminal.out(`${text}\n`));
+        printText(context, result, () => `${text}\n`);
       }),
     );
 }

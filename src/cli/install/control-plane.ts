@@ -50,9 +50,7 @@ function printMembers(context: DirectContext, plane: ControlPlane | undefined): 
   const { terminal } = context;
   const { members, tolerated_losses: tolerance } = plane;
   printResult(context, plane, () => {
-    const cells = members.map(({ controller, ip, node_id: id = '-', state, store, version = '' }) =>
-      [ip, id, `${store} ${version}`.trim(), state, controller].map((text) => ({ text })),
-    );
+    const cells = members.map((one) => [one.ip, one.node_id ?? '-', `${one.store} ${one.version ?? ''}`.trim(), one.state, one.controller]);
     terminal.out(renderTable(['ADDRESS', 'NODE', 'STORE', 'STATE', 'CONTROLLER'], cells, terminal.colour));
     const survives = tolerance > 0 ? `survives the loss of ${count(tolerance, 'machine')}` : 'does not survive the loss of a machine';
     terminal.out(`\nThe control plane ${tolerance < 0 ? 'has no quorum: apps continue, changes wait' : survives}.\n`);

@@ -6,15 +6,13 @@ import { age, parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import type { JobSummary, ListedRun } from '#ops/jobs/list.ts';
 import type { OutputEvent, OutputQuery, RunEvent } from '#ops/jobs/output.ts';
 import { isOver, tasksText } from '#plan/jobs/progress.ts';
 import { type Action, idArgument, onService, waitFlag, wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';
-import { follow, printChange, printEvent, printResult, progressContext } from '#cli/output/result.ts';
-import { type Cell, renderTable } from '#cli/output/table.ts';
-import { printStoreEvent, showWait } from '#cli/output/wait.ts';
+import { follow, printChange, printEvent, printResult, printTable, progressContext } from '#cli/output/result.ts';
+import { followWait, printStoreEvent } from '#cli/output/wait.ts';
 
 /** Adds the commands below `job`. */
 export function addJobCommands(program: Command, action: Action): void {
@@ -58,18 +56,6 @@ export function exitCodeOfRun(run: JobRun): number {
   return code > 0 && code <= 255 ? code : runExitCodes.unknown;
 }
 
-/** Shows the wait for a run. Returns the wait's exit code, and the latest record of the run. */
-async function showRun(context: Context, id: string, timeoutMs?: number): Promise<{ code: number; run: JobRun | undefined }> {
-  let run: JobRun | undefined;
-  async function* wait() {
-    const result = yield* context.ops.waitRun({ run: id, timeoutMs });
-    run = result.run;
-    return result;
-  }
-  const code = await showWait(context, wait(), timeoutMs ?? 0);
-  return { code, run };
-}
-
 async function start(context: Context, job: string, detach: boolean, timeoutMs?: number): Promise<number> {
   const { terminal } = context;
   const created = await context.ops.runJob({ job });
@@ -78,7 +64,7 @@ async function start(context: Context, job: string, detach: boolean, timeoutMs?:
     return exitCodes.done;
   }
   progressContext(context).terminal.out(`job-run/${created.id} created\n`);
-  const { code, run } = await showRun(context, created.id, timeoutMs);
+  const { code, run } = await followWait(context, context.ops.waitRun({ run: created.id, timeoutMs }), timeoutMs ?? 0);
   if (!run || !isOver(run)) {
     if (run) terminal.err(`the run continues; stop it with: photoncloud-ctl job stop ${run.run_id}\n`);
     return code;
@@ -93,49 +79,37 @@ async function stop(context: Context, name: string, timeoutMs?: number): Promise
   const stopped = await context.ops.stopRun({ run: name });
   printChange(context, stopped, { done: 'stopping', already: 'has ended or is being stopped already' });
   if (timeoutMs === undefined) return exitCodes.done;
-  const { code, run } = await showRun(context, stopped.id, timeoutMs);
+  const { code, run } = await followWait(context, context.ops.waitRun({ run: stopped.id, timeoutMs }), timeoutMs);
   // The command succeeds regardless of how the run ended.
   return run && isOver(run) ? exitCodes.done : code;
 }
 
 async function printJobs(context: Context): Promise<void> {
-  const { clock, terminal } = context;
-  const cells = (job: JobSummary): Cell[] => {
+  printTable(context, await context.ops.listJobs(), ['JOB', 'SCHEDULE', 'ACTIVE', 'LAST RUN', 'STATE', 'AGE', 'NEXT'], (job) => {
     const [schedule, last] = [scheduleOf(job), job.last_run];
-    return [
-      { text: job.job },
-      { text: schedule ? `${schedule.cron} ${schedule.time_zone}${schedule.paused ? ' (paused)' : ''}` : '' },
-      { text: String(job.active) },
-      { text: last?.run_id ?? '' },
-      last ? stateCell(last.state ?? 'pending') : { text: '' },
-      { text: ageOf(last?.created_at, clock.now()) },
-      { text: job.next_run_at ?? '' },
-    ];
-  };
-  printResult(context, await context.ops.listJobs(), (jobs) =>
-    terminal.out(renderTable(['JOB', 'SCHEDULE', 'ACTIVE', 'LAST RUN', 'STATE', 'AGE', 'NEXT'], jobs.map(cells), terminal.colour)),
-  );
+    const when = schedule ? `${schedule.cron} ${schedule.time_zone}${schedule.paused ? ' (paused)' : ''}` : '';
+    const lastRun = [last?.run_id ?? '', last ? stateCell(last.state ?? 'pending') : '', ageOf(last?.created_at, context.clock.now())];
+    return [job.job, when, String(job.active), ...lastRun, job.next_run_at ?? ''];
+  });
 }
 
 async function printRuns(context: Context, job: string): Promise<void> {
-  const { clock, terminal } = context;
-  const cells = (run: ListedRun): Cell[] => {
-    if ('invalid' in run) return [{ text: run.key.split('/').at(-1) ?? '' }, { text: 'INVALID', tone: 'bad' }];
+  const { clock } = context;
+  const header = ['RUN', 'STATE', 'TASKS', 'EXIT', 'TRIGGER', 'AGE', 'TOOK', 'MESSAGE'];
+  printTable(context, await context.ops.listRuns({ job }), header, (run) => {
+    if ('invalid' in run) return [run.key.split('/').at(-1) ?? '', { text: 'INVALID', tone: 'bad' }];
     const tookMs = (parseTimestamp(run.ended_at ?? '') ?? clock.now()) - (parseTimestamp(run.started_at ?? '') ?? Number.NaN);
     return [
-      { text: run.run_id },
+      run.run_id,
       stateCell(run.state ?? 'pending'),
-      { text: run.tasks ? tasksText(run) : '' },
-      { text: String(run.exit_code ?? '') },
-      { text: run.trigger },
-      { text: ageOf(run.created_at, clock.now()) },
-      { text: Number.isNaN(tookMs) ? '' : age(tookMs) },
-      { text: run.message ?? '' },
+      run.tasks ? tasksText(run) : '',
+      String(run.exit_code ?? ''),
+      run.trigger,
+      ageOf(run.created_at, clock.now()),
+      Number.isNaN(tookMs) ? '' : age(tookMs),
+      run.message ?? '',
     ];
-  };
-  printResult(context, await context.ops.listRuns({ job }), (runs) =>
-    terminal.out(renderTable(['RUN', 'STATE', 'TASKS', 'EXIT', 'TRIGGER', 'AGE', 'TOOK', 'MESSAGE'], runs.map(cells), terminal.colour)),
-  );
+  });
 }
 
 function printNewest({ terminal }: Context, { newest, run }: RunEvent): void {

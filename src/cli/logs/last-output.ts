@@ -5,7 +5,7 @@ import type { LastOutput } from '#ops/explain/last-output.ts';
 import type { Wait } from '#ops/store/wait-rows.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
-import { showWait } from '#cli/output/wait.ts';
+import { followWait } from '#cli/output/wait.ts';
 import { safe } from './print.ts';
 
 const mostServices = 10;
@@ -13,13 +13,8 @@ const mostServices = 10;
 /** Shows a wait for services as `showWait` does. If it fails or times out, prints the last output of their failed instances on stderr. */
 export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs: number): Promise<number> {
   const { ops, terminal } = context;
-  let services: readonly string[] = [];
-  async function* noted(): Wait {
-    const result = yield* wait;
-    if (result.outcome !== 'interrupted' && result.cause !== 'store_unreachable') services = result.unfinished ?? [];
-    return result;
-  }
-  const code = await showWait(context, noted(), timeoutMs);
+  const { cause, code, outcome, unfinished = [] } = await followWait(context, wait, timeoutMs);
+  const services = outcome === 'interrupted' || cause === 'store_unreachable' ? [] : unfinished;
   const texts = services.slice(0, mostServices).map((service) =>
     ops.readFailedOutput({ service }).then(
       ({ outputs, unanswered }) => [

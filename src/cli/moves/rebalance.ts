@@ -6,7 +6,7 @@ import type { RebalanceSteps } from '#ops/moves/rebalance.ts';
 import { slotsOfStep } from '#plan/volumes/rebalance-step.ts';
 import { type Action, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { printResult } from '#cli/output/result.ts';
+import { printResult, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 import { showWait } from '#cli/output/wait.ts';
@@ -41,16 +41,14 @@ export function addRebalanceCommand(program: Command, action: Action): void {
 
 async function cancelAll(context: Context, names: readonly string[]): Promise<number> {
   if (names.length > 0) throw new PhotonError('invalid_argument', '--cancel ends the whole rebalance', { expected: 'no service' });
-  printResult(context, await context.ops.cancelRebalance(), ({ changed }) =>
-    context.terminal.out(changed ? 'cancelled: instances that have moved stay on their new nodes\n' : 'there is nothing to cancel\n'),
+  printText(context, await context.ops.cancelRebalance(), ({ changed }) =>
+    changed ? 'cancelled: instances that have moved stay on their new nodes\n' : 'there is nothing to cancel\n',
   );
   return exitCodes.done;
 }
 
 function printSteps({ terminal }: Context, { stays, steps, under_way: isUnderWay }: RebalanceSteps, isDryRun: boolean): void {
-  const rows = steps.map((step) =>
-    [slotsOfStep(step).join(', '), step.from, step.to, step.data_of ? 'moves' : ''].map((text) => ({ text })),
-  );
+  const rows = steps.map((step) => [slotsOfStep(step).join(', '), step.from, step.to, step.data_of ? 'moves' : '']);
   if (rows.length > 0) terminal.out(renderTable(['SLOT', 'FROM', 'TO', 'DATA'], rows, terminal.colour));
   for (const { problem, service } of stays) terminal.out(`${service} stays: ${visible(problem)}\n`);
   const all = count(steps.length, 'step');

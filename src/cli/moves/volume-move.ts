@@ -7,8 +7,7 @@ import type { MoveInput } from '#ops/moves/moves.ts';
 import { type MoveView, slotName } from '#plan/volumes/move-record.ts';
 import type { Action } from '#cli/core/command.ts';
 import { ageOf } from '#cli/output/columns.ts';
-import { printChange, printResult } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { printChange, printResult, printTable, printText } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
 export function pathsFlag() {
@@ -74,12 +73,8 @@ export function addMoveCommands(volume: Command, action: Action): void {
     .description('list the moves that are under way, and those of the last day')
     .action(
       action(async (context) => {
-        const { clock, terminal } = context;
         const header = ['DATA OF', 'FROM', 'TO', 'PHASE', 'COPIED', 'STOP', 'AGE', 'PROBLEM'];
-        printResult(context, await context.ops.listMoves(), (moves) => {
-          const rows = moves.map((move) => cellsOf(move, clock.now()).map((text) => ({ text })));
-          terminal.out(renderTable(header, rows, terminal.colour));
-        });
+        printTable(context, await context.ops.listMoves(), header, (move) => cellsOf(move, context.clock.now()));
       }),
     );
 }
@@ -92,8 +87,10 @@ function addCopyCommands(volume: Command, action: Action): void {
     .action(
       action(async (context, name, { node }) => {
         const started = await context.ops.chooseVolume({ name, node });
-        printResult(context, started, ({ move: { from, volumes = [] } }) =>
-          context.terminal.out(`switching to ${volumes.join(', ')} on ${node}; the writes that it lacks stay on ${from}\n`),
+        printText(
+          context,
+          started,
+          ({ move: { from, volumes = [] } }) => `switching to ${volumes.join(', ')} on ${node}; the writes that it lacks stay on ${from}\n`,
         );
         return showWait(context, context.ops.waitMove({ move: started.id }), 0);
       }),
@@ -105,8 +102,10 @@ function addCopyCommands(volume: Command, action: Action): void {
     .action(
       action(async (context, name, as, { node }) => {
         const started = await context.ops.copyVolume({ name, as, node });
-        printResult(context, started, () =>
-          context.terminal.out(`to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}\n`),
+        printText(
+          context,
+          started,
+          () => `to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}\n`,
         );
         return showWait(context, context.ops.waitMove({ move: started.id }), 0);
       }),

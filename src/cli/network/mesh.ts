@@ -13,7 +13,7 @@ import type { Context } from '#cli/core/context.ts';
 import { type AgentOptions, readAgentSettings, storeOfAgent } from '#cli/explain/doctor/agent.ts';
 import { askSidecars } from '#cli/explain/doctor/sidecars.ts';
 import { printResult } from '#cli/output/result.ts';
-import { type Cell, renderTable } from '#cli/output/table.ts';
+import { type Cell, renderTable, type TableRow } from '#cli/output/table.ts';
 
 /** Adds `mesh endpoints`, `mesh policies` and `mesh connections`. */
 export function addMeshCommands(program: Command, action: Action, env: Environment): void {
@@ -39,7 +39,7 @@ export function addMeshCommands(program: Command, action: Action, env: Environme
 }
 
 async function meshEndpoints(context: Context, service: string, options: AgentOptions): Promise<void> {
-  const views = await ask<EndpointsView>(context, options, `/endpoints?service=${service}`);
+  const views = await askSidecars<EndpointsView>(await dataDirOf(context, options), `/endpoints?service=${service}`);
   const known = views.find(({ exists }) => exists) ?? views[0];
   const ways = views.flatMap((view) => view.ways);
   const result = { service, exists: known?.exists ?? false, endpoints: known?.endpoints ?? [], ways };
@@ -51,17 +51,12 @@ function printEndpoints(
   service: string,
   { exists, endpoints, ways }: Pick<EndpointsView, 'exists' | 'endpoints' | 'ways'>,
 ): void {
-  const rows = ways.map((way) => [
-    cell(way.source),
-    cell(way.endpoint),
-    cell(way.transport),
-    cell(`${way.latency_ms} ms`),
-    cell(String(way.under_way)),
-    way.left_out_ms > 0 ? { text: `excluded for ${way.left_out_ms} ms`, tone: 'bad' as const } : failures(way.failures),
-  ]);
+  const rows = ways.map(
+    (way): TableRow => [way.source, way.endpoint, way.transport, `${way.latency_ms} ms`, String(way.under_way), stateOf(way)],
+  );
   const uncalled = endpoints.filter(({ instance_id: id }) => !ways.some(({ endpoint }) => endpoint.startsWith(`${id}@`)));
   for (const { instance_id: id, ip, port, mesh_port: meshPort = port } of uncalled)
-    rows.push([cell(''), cell(`${id}@${ip}:${meshPort}`), cell(''), cell(''), cell(''), cell('no recent calls')]);
+    rows.push(['', `${id}@${ip}:${meshPort}`, '', '', '', 'no recent calls']);
   if (ways.length > 0)
     context.terminal.out(renderTable(['CALLER', 'ENDPOINT', 'TRANSPORT', 'LATENCY', 'ACTIVE', 'STATE'], rows, context.terminal.colour));
   else if (endpoints.length > 0) context.terminal.out(`${service} has instances, but no service on this machine has called it recently\n`);
@@ -83,14 +78,8 @@ async function meshConnections(context: Context, service: string, options: Agent
   const live = [...proxied.flat(), ...(await localConnectionsOf(context, dataDir, service))];
   printResult(context, live, () => {
     const now = context.clock.now();
-    const rows = live.map((one) => [
-      cell(one.side),
-      cell(one.source),
-      cell(one.target),
-      cell(one.transport),
-      cell(one.remote),
-      cell(one.since === undefined ? '' : `${Math.round((now - one.since) / 1000)} s`),
-    ]);
+    const ageOf = (since: number | undefined): string => (since === undefined ? '' : `${Math.round((now - since) / 1000)} s`);
+    const rows = live.map(({ remote, side, since, source, target, transport }) => [side, source, target, transport, remote, ageOf(since)]);
     context.terminal.out(renderTable(['SIDE', 'CALLER', 'TARGET', 'TRANSPORT', 'REMOTE', 'AGE'], rows, context.terminal.colour));
   });
 }
@@ -125,10 +114,6 @@ export async function explainLive(context: Context, source: string, target: stri
   });
 }
 
-async function ask<T>(context: Context, options: AgentOptions, path: string): Promise<T[]> {
-  return askSidecars<T>(await dataDirOf(context, options), path);
-}
-
 async function dataDirOf({ clusterId }: Context, { agentConfig = defaultConfigFile, env }: AgentOptions): Promise<string> {
   const { dataDir, cluster } = await readAgentSettings(agentConfig, env).catch((error: unknown) => {
     throw new PhotonError('invalid_config', `could not query the sidecars of this machine: ${asPhotonError(error).message}`, {
@@ -151,7 +136,7 @@ async function policiesOf(
   options: AgentOptions,
   service: string,
 ): Promise<{ pairs: PairView[]; policies: object[]; staleMs: number }> {
-  const views = await ask<PoliciesView>(context, options, `/policies?service=${service}`);
+  const views = await askSidecars<PoliciesView>(await dataDirOf(context, options), `/policies?service=${service}`);
   const policies = new Map(views.flatMap((view) => view.policies.map((one) => [one.policy_id, one])));
   return {
     pairs: views.flatMap((view) => view.pairs),
@@ -162,11 +147,11 @@ async function policiesOf(
 
 function pairsTable(pairs: readonly PairView[], { terminal }: Context): string {
   const rows = pairs.map(({ source, target, side, transports, rule, access, access_rule: accessRule }) => [
-    cell(source),
-    cell(target),
-    cell(`${side === 'inbound' ? 'accepts' : 'uses'} ${transports.join(', ')}`),
-    cell(rule),
-    access ? { text: `${access} by ${accessRule}`, tone: access === 'allow' ? ('good' as const) : ('bad' as const) } : cell(''),
+    source,
+    target,
+    `${side === 'inbound' ? 'accepts' : 'uses'} ${transports.join(', ')}`,
+    rule,
+    access ? { text: `${access} by ${accessRule}`, tone: access === 'allow' ? ('good' as const) : ('bad' as const) } : '',
   ]);
   return renderTable(['CALLER', 'TARGET', 'TRANSPORT', 'RULE', 'ACCESS'], rows, terminal.colour);
 }
@@ -175,10 +160,7 @@ function warnStale({ terminal }: Context, staleMs: number): void {
   if (staleMs > 0) terminal.err(`warning: the store is unreachable; these policies are ${Math.round(staleMs / 1000)} s old\n`);
 }
 
-function cell(text: string): Cell {
-  return { text };
-}
-
-function failures(count: number): Cell {
-  return count === 0 ? { text: 'good', tone: 'good' } : { text: `failed ${count} times in a row`, tone: 'warn' };
+function stateOf({ failures, left_out_ms: excludedMs }: EndpointsView['ways'][number]): Cell {
+  if (excludedMs > 0) return { text: `excluded for ${excludedMs} ms`, tone: 'bad' };
+  return failures === 0 ? { text: 'good', tone: 'good' } : { text: `failed ${failures} times in a row`, tone: 'warn' };
 }

@@ -5,7 +5,7 @@ import type { AddedDevice } from '#ops/network/devices.ts';
 import type { Action } from '#cli/core/command.ts';
 import { get } from '#cli/records/get.ts';
 import type { Context } from '#cli/core/context.ts';
-import { printResult } from '#cli/output/result.ts';
+import { printResult, printText } from '#cli/output/result.ts';
 
 export function addPeerCommands(program: Command, action: Action): void {
   const group = program.command('peer').description("let a person's device reach routes and the dashboard through WireGuard");
@@ -22,7 +22,7 @@ export function addPeerCommands(program: Command, action: Action): void {
     .description('end the access of a device')
     .action(
       action(async (context, name) => {
-        printResult(context, await context.ops.deleteDevice({ name }), () => context.terminal.out(`device ${name} deleted\n`));
+        printText(context, await context.ops.deleteDevice({ name }), () => `device ${name} deleted\n`);
       }),
     );
 }

@@ -11,7 +11,7 @@ import { get } from '#cli/records/get.ts';
 import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from '#cli/moves/volume-move.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { printChange, printResult, printWarnings, progressContext } from '#cli/output/result.ts';
+import { printChange, printText, printWarnings, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
 import { addRebootCommand } from '#cli/reboots/reboot.ts';
@@ -70,11 +70,7 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
     .action(action((context, node, { wait }) => leave(context, node, wait)));
   command('delete', 'revoke the certificates of a node, and delete it')
     .option('--force', 'even if its agent is running, or it has instances or data', false)
-    .action(
-      action(async (context, node, { force }) => {
-        printDeleted(context, await context.ops.deleteNode({ node, force }));
-      }),
-    );
+    .action(action(async (context, node, { force }) => printDeleted(context, await context.ops.deleteNode({ node, force }))));
 }
 
 async function label(context: Context, node: string, words: readonly string[]): Promise<void> {
@@ -92,7 +88,7 @@ const drainText = ({ id, changed }: DrainStarted): string => `node/${id} ${chang
 async function drain(context: Context, input: InputOf<'drainNode'>, timeoutMs: number | undefined): Promise<number> {
   const { node } = input;
   const started = await context.ops.drainNode(input);
-  printResult(context, started, () => context.terminal.out(drainText(started)));
+  printText(context, started, () => drainText(started));
   printWarnings(context, started);
   return timeoutMs === undefined ? exitCodes.done : showWait(context, context.ops.waitDrained({ node, timeoutMs }), timeoutMs);
 }
@@ -119,6 +115,6 @@ async function leave(context: Context, node: string, timeoutMs: number): Promise
 }
 
 function printDeleted(context: Context, result: NodeDeleted): void {
-  printResult(context, result, ({ id, revoked }) => context.terminal.out(`node/${id} deleted, ${count(revoked, 'certificate')} revoked\n`));
+  printText(context, result, ({ id, revoked }) => `node/${id} deleted, ${count(revoked, 'certificate')} revoked\n`);
   printWarnings(context, result);
 }

@@ -16,7 +16,7 @@ import type { Problem } from '#model/core/problem.ts';
 import { routeText } from '#model/ingress/routes.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
-import { type Cell, cut } from './table.ts';
+import { type Cell, cut, type TableRow } from './table.ts';
 import type { Tone } from '#platform/terminal.ts';
 import type * as t from '#model/core/generated.ts';
 
@@ -527,22 +527,24 @@ const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
 export type TableRecord = Pick<ListedRecord, 'id' | 'valid' | 'lease'> & { record: object };
 
 /** Returns the header and rows of a table. The row of an invalid record has its ids and its first problem. */
-export function recordTable(kind: Kind, records: readonly TableRecord[], view: View, wide: boolean): { header: string[]; rows: Cell[][] } {
+export function recordTable(
+  kind: Kind,
+  records: readonly TableRecord[],
+  view: View,
+  wide: boolean,
+): { header: string[]; rows: TableRow[] } {
   const shown = (columns[kind] as Column<AnyRecord>[]).filter((column) => wide || !column.wide);
   return { header: shown.map(({ name }) => name), rows: records.map((one) => rowOf(kind, one, shown, view)) };
 }
 
-function rowOf(kind: Kind, { id, valid, lease = '0', record }: TableRecord, shown: readonly Column<AnyRecord>[], view: View): Cell[] {
+function rowOf(kind: Kind, { id, valid, lease = '0', record }: TableRecord, shown: readonly Column<AnyRecord>[], view: View): TableRow {
   const ids = id.split('/');
   if (!valid) {
     const [problem] = (record as { problems: Problem[] }).problems;
-    const cells = shown.map((_, at) => ({ text: ids[at] ?? '' }));
+    const cells = shown.map((_, at) => ids[at] ?? '');
     // The last column is the widest, so it shows the problem.
     return [...cells.slice(0, -1), { text: `INVALID: ${problem?.path ?? '$'} ${problem?.message ?? ''}`, tone: 'bad' as const }];
   }
   const fields = recordOfDocument(kind, record);
-  return shown.map((column) => {
-    const cell = column.cell(fields, view, ids, lease);
-    return typeof cell === 'string' ? { text: cell } : cell;
-  });
+  return shown.map((column) => column.cell(fields, view, ids, lease));
 }

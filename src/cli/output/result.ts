@@ -3,20 +3,29 @@ import { stringify } from 'yaml';
 import type { Changed } from '#ops/store/change.ts';
 import type { Context, StoreContext } from '#cli/core/context.ts';
 import { visible } from '#platform/terminal.ts';
+import { type TableRow, renderTable } from './table.ts';
+
+type Output = Pick<StoreContext, 'output' | 'terminal'>;
 
 /** Prints a result as JSON or YAML, or calls `print` to show it to people. Await the call if `print` is asynchronous. */
-export function printResult<R, P>(
-  { output, terminal }: Pick<StoreContext, 'output' | 'terminal'>,
-  result: R,
-  print: (result: R) => P,
-): P | undefined {
+export function printResult<R, P>({ output, terminal }: Output, result: R, print: (result: R) => P): P | undefined {
   if (output !== 'json' && output !== 'yaml') return print(result);
   terminal.out(renderData(output, result));
   return undefined;
 }
 
+/** Prints a result as `printResult` does; people get the text of `textOf`. */
+export function printText<R>(context: Output, result: R, textOf: (result: R) => string): void {
+  printResult(context, result, () => context.terminal.out(textOf(result)));
+}
+
+/** Prints a list as `printResult` does; people get a table with a row for each item. */
+export function printTable<R>(context: Output, items: readonly R[], header: readonly string[], rowOf: (item: R) => TableRow): void {
+  printText(context, items, () => renderTable(header, items.map(rowOf), context.terminal.colour));
+}
+
 /** Prints one event of a stream as one line of JSON or one YAML document, or calls `print` to show it to people. */
-export function printEvent<E>({ output, terminal }: Pick<StoreContext, 'output' | 'terminal'>, event: E, print: (event: E) => void): void {
+export function printEvent<E>({ output, terminal }: Output, event: E, print: (event: E) => void): void {
   if (output === 'json') terminal.out(visibleInQuotes(`${JSON.stringify(event)}\n`));
   else if (output === 'yaml') terminal.out(`---\n${renderData(output, event)}`);
   else print(event);
@@ -29,7 +38,7 @@ export function printsData({ output }: Pick<StoreContext, 'output'>): boolean {
 
 /** Prints the change of one record as one line: its name and `done`, or `already` if nothing changed. */
 export function printChange(context: Context, result: Changed, texts: { done: string; already: string }): void {
-  printResult(context, result, ({ kind, id, changed }) => context.terminal.out(`${kind}/${id} ${changed ? texts.done : texts.already}\n`));
+  printText(context, result, ({ kind, id, changed }) => `${kind}/${id} ${changed ? texts.done : texts.already}\n`);
 }
 
 /** Prints the warnings of a result to stderr, in every format. */

@@ -7,6 +7,9 @@ export interface Cell {
   tone?: Tone;
 }
 
+/** The cells of a row. A text is a cell without a tone. */
+export type TableRow = readonly (Cell | string)[];
+
 /** Shortens a text to a width, and marks the cut with `…`. */
 export function cut(text: string, width: number): string {
   return text.length > width ? `${text.slice(0, Math.max(0, width - 1))}…` : text;
@@ -16,11 +19,16 @@ export function cut(text: string, width: number): string {
  * Formats a table, even without rows. `widths`: minimum widths of the columns, which grow with the content; callers that print row by row
  * pass the same array each time.
  */
-export function renderTable(header: readonly string[], rows: readonly (readonly Cell[])[], colour: boolean, widths: number[] = []): string {
-  const shown = rows.map((row) => row.map((cell) => ({ ...cell, text: visible(cell.text) || '-' })));
+export function renderTable(header: readonly string[], rows: readonly TableRow[], colour: boolean, widths: number[] = []): string {
+  const shown = rows.map((row) => row.map(shownCell));
   for (const [at, name] of header.entries())
     widths[at] = Math.max(widths[at] ?? 0, name.length, ...shown.map((row) => row[at]?.text.length ?? 0));
   const pad = (cell: Cell, at: number): string => (at === header.length - 1 ? '' : ' '.repeat((widths[at] ?? 0) - cell.text.length + 3));
   const line = (cells: readonly Cell[]): string => cells.map((cell, at) => paint(cell.text, cell.tone, colour) + pad(cell, at)).join('');
   return [line(header.map((text) => ({ text }))), ...shown.map(line)].map((text) => `${text.trimEnd()}\n`).join('');
+}
+
+function shownCell(given: Cell | string): Cell {
+  const cell = typeof given === 'string' ? { text: given } : given;
+  return { ...cell, text: visible(cell.text) || '-' };
 }

@@ -8,7 +8,7 @@ import { recordOfDocument } from '#ops/store/read.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Terminal } from '#platform/terminal.ts';
 import { type TableRecord, recordTable, type View } from './columns.ts';
-import { type Cell, renderTable } from './table.ts';
+import { renderTable, type TableRow } from './table.ts';
 
 /** The other kinds that the table of a kind shows. */
 const shownKinds: Partial<Record<Kind, Kind[]>> = {
@@ -56,7 +56,7 @@ export function printDocuments(context: Context, kind: Kind, documents: readonly
 }
 
 /** Returns a function that prints more rows of one table: the header comes once, and columns only grow. */
-export function growingTable({ out, colour }: Terminal): (header: string[], rows: Cell[][]) => void {
+export function growingTable({ out, colour }: Terminal): (header: string[], rows: TableRow[]) => void {
   const widths: number[] = [];
   let hasHeader = false;
   return (header, rows) => {

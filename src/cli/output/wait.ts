@@ -5,7 +5,7 @@ import { exitCodes } from '#model/core/errors.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { StoreEvent } from '#ops/core/stream.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import type { Wait, WaitResult } from '#ops/store/wait-rows.ts';
+import type { Wait, WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, paint, visible } from '#platform/terminal.ts';
 import { follow, progressContext } from './result.ts';
@@ -26,21 +26,29 @@ export function printStoreEvent({ terminal, endpoints }: Pick<Context, 'terminal
   );
 }
 
+type WaitContext = Pick<Context, 'clock' | 'endpoints' | 'output' | 'terminal'>;
+
 /** Shows a wait until its end, and returns its exit code. `timeoutMs` is only for the message. */
-export async function showWait(
-  context: Pick<Context, 'clock' | 'endpoints' | 'output' | 'terminal'>,
-  wait: Wait,
+export async function showWait(context: WaitContext, wait: Wait, timeoutMs: number): Promise<number> {
+  return (await followWait(context, wait, timeoutMs)).code;
+}
+
+/** Shows a wait as `showWait` does, and returns its result with the exit code. */
+export async function followWait<R extends WaitResult>(
+  context: WaitContext,
+  wait: AsyncGenerator<WaitEvent, R>,
   timeoutMs: number,
-): Promise<number> {
+): Promise<R & { code: number }> {
   const { clock, endpoints, terminal } = progressContext(context);
   const board = new Board(terminal, clock);
   const ticking = terminal.interactive ? tick(clock, () => board.redraw()) : undefined;
-  const { outcome, pending, cause } = await follow(wait, (event) =>
-    event.type === 'store' ? printStoreEvent(context, event) : board.show(event.rows),
-  ).finally(() => {
-    ticking?.cancel();
-    board.close();
-  });
+  const result = await follow(wait, (event) => (event.type === 'store' ? printStoreEvent(context, event) : board.show(event.rows))).finally(
+    () => {
+      ticking?.cancel();
+      board.close();
+    },
+  );
+  const { outcome, pending, cause } = result;
   if (outcome === 'interrupted') terminal.err('interrupted; the change was written and the cluster continues\n');
   if (outcome === 'timed_out') terminal.err(`timed out after ${age(timeoutMs)}; the change was written and the cluster continues\n`);
   if (cause === 'no_leader') terminal.err(`no controller leads this cluster: ${adviceOn('no_leader')}\n`);
@@ -49,7 +57,7 @@ export async function showWait(
     if (pending?.advice !== undefined) terminal.err(`to fix it: ${visible(pending.advice)}\n`);
     if (pending?.about !== undefined) terminal.err(`for details: photoncloud-ctl why ${pending.about}\n`);
   }
-  return codes[outcome];
+  return { ...result, code: codes[outcome] };
 }
 
 function tick(clock: Clock, run: () => void): { cancel(): void } {
@@ -101,16 +109,12 @@ class Board {
 
   /** Draws the last lines again with the current waiting time. */
   redraw(): void {
-    this.#draw(this.#shown);
-  }
-
-  #draw(lines: readonly string[]): void {
     const up = this.#drawn > 0 ? `\u001b[${this.#drawn}A` : '';
     const elapsed = age(this.#clock.monotonic() - this.#startedMs);
     this.#terminal.out(
-      `${up}${[...lines, paint(`waited ${elapsed}`, 'dim', this.#terminal.colour)].map((line) => `\u001b[2K${line}\n`).join('')}`,
+      `${up}${[...this.#shown, paint(`waited ${elapsed}`, 'dim', this.#terminal.colour)].map((line) => `\u001b[2K${line}\n`).join('')}`,
     );
-    this.#drawn = lines.length + 1;
+    this.#drawn = this.#shown.length + 1;
   }
 
   /** Replaces the drawn lines with whole ones: the end of a line often has the cause. */

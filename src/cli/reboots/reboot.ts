@@ -6,7 +6,7 @@ import { readMachineId } from '#platform/system/machine-id.ts';
 import { type Action, durationFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { confirm } from '#cli/output/host-access.ts';
-import { printResult, printWarnings } from '#cli/output/result.ts';
+import { printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 import { showWait } from '#cli/output/wait.ts';
 import type { RollingReboot } from '#model/core/generated.ts';
@@ -53,8 +53,8 @@ async function followLast(context: Context): Promise<number> {
 }
 
 async function cancel(context: Context): Promise<number> {
-  printResult(context, await context.ops.cancelReboot(), ({ changed }) =>
-    context.terminal.out(changed ? 'cancelled: no further machine reboots\n' : 'there is nothing to cancel\n'),
+  printText(context, await context.ops.cancelReboot(), ({ changed }) =>
+    changed ? 'cancelled: no further machine reboots\n' : 'there is nothing to cancel\n',
   );
   return exitCodes.done;
 }

@@ -4,14 +4,14 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Edited, EditTarget } from '#ops/records/edit.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { type Action, splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { printResult, renderData } from '#cli/output/result.ts';
+import { printText, renderData } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 import { recordName } from '#cli/output/written.ts';
 
@@ -31,7 +31,7 @@ export function addEditCommand(program: Command, action: Action, env: Environmen
     );
 }
 
-async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<number> {
+async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<void> {
   const { base, document, text: broken, ...record } = await context.ops.readForEdit(target);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));
   // A controller chooses both, and the text.
@@ -45,14 +45,13 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
     const result: Edited =
       text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
     if (result.note) context.terminal.err(`${recordName(record)}: ${visible(result.note)}\n`);
-    printResult(context, result, ({ changed }) => context.terminal.out(`${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`));
+    printText(context, result, ({ changed }) => `${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`);
   } catch (thrown) {
     if ((await readFile(file, 'utf8').catch(() => before)) === before) await rm(dir, { recursive: true });
     else context.terminal.err(`the edited text is kept in ${file}\n`);
     throw thrown;
   }
   await rm(dir, { recursive: true });
-  return exitCodes.done;
 }
 
 async function runEditor(editor: string, file: string): Promise<void> {

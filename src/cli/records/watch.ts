@@ -1,6 +1,5 @@
 // watch KIND [ID…]: prints the records, then every change until interrupted.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { kindOf } from '#ops/store/kinds.ts';
@@ -20,7 +19,7 @@ export function addWatchCommand(program: Command, action: Action): void {
     .action(action((context, kind, ids) => watch(context, splitKind(kind, ids))));
 }
 
-async function watch(context: Context, selection: Selection): Promise<number> {
+async function watch(context: Context, selection: Selection): Promise<void> {
   const { clock, output, terminal } = context;
   const printRows = growingTable(terminal);
   const printRow = ({ type, id, record, status, valid = false, lease = '0' }: RecordChange): void => {
@@ -28,13 +27,10 @@ async function watch(context: Context, selection: Selection): Promise<number> {
     if (!record) return terminal.out(`${at}   deleted   ${id}\n`);
     const view = viewOf(clock.now(), status && [status]);
     const { header, rows } = recordTable(kindOf(selection.kind), [{ id, valid, lease, record }], view, output === 'wide');
-    printRows(
-      ['TIME', 'CHANGE', ...header],
-      rows.map((row) => [{ text: at }, { text: type }, ...row]),
-    );
+    const timed = rows.map((row) => [at, type, ...row]);
+    printRows(['TIME', 'CHANGE', ...header], timed);
   };
   // A row shows the status too; a document does not, and would be repeated unchanged.
   const changes = context.ops.watchRecords({ ...selection, withStatus: !printsData(context) });
   await follow(changes, (event) => (event.type === 'store' ? printStoreEvent(context, event) : printEvent(context, event, printRow)));
-  return exitCodes.done;
 }

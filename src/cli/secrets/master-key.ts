@@ -7,7 +7,7 @@ import type { InputOf } from '#ops/types.ts';
 import { shareCount, sharesNeeded } from '#plan/secrets/shares.ts';
 import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { follow, printResult, printWarnings } from '#cli/output/result.ts';
+import { follow, printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 const keyIsLost = ['--key-is-lost', 'continue without the previous key: every secret must be set again', false] as const;
@@ -30,7 +30,7 @@ export function addRotateKeyCommand(secret: Command, action: Action): void {
     .action(
       action(async (context, options) => {
         const result = await rotate(context, { to_disk: options.toDisk, is_lost: options.keyIsLost, is_stolen: options.keyIsStolen });
-        printResult(context, result, () => context.terminal.out(`the master key is now ${result.key_id}\n`));
+        printText(context, result, () => `the master key is now ${result.key_id}\n`);
         context.terminal.err(backupFollows);
       }),
     );

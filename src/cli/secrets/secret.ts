@@ -2,7 +2,7 @@
 // Guarantees: a value never comes from the arguments, and only `show` prints one.
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import {
   largestSecretBytes,
   parseSecretId,
@@ -17,8 +17,7 @@ import { type Action, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import { ageOf } from '#cli/output/columns.ts';
-import { printResult, renderData } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { printResult, printTable, printText, renderData } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 import { describeWritten, printDeleted, printWriteErrors } from '#cli/output/written.ts';
 import { finishWrite } from '#cli/records/apply.ts';
@@ -69,18 +68,12 @@ export function addSecretCommands(program: Command, action: Action, host: Secret
     action(async (context, name, { stack }) => printVersions(context, await context.ops.secretHistory({ name, stack }), [], () => [])),
   );
   command('delete', 'delete a secret with all its versions; refused while a service uses it').action(
-    action(async (context, name, { stack }) => {
-      printDeleted(context, await context.ops.deleteSecret({ name, stack }));
-    }),
+    action(async (context, name, { stack }) => printDeleted(context, await context.ops.deleteSecret({ name, stack }))),
   );
   secrets
     .command('public-key')
     .description("print the cluster's public key, a recipient for age")
-    .action(
-      action(async (context) => {
-        printResult(context, await context.ops.readPublicKey(), ({ public_key: key }) => context.terminal.out(`${key}\n`));
-      }),
-    );
+    .action(action(async (context) => printText(context, await context.ops.readPublicKey(), ({ public_key: key }) => `${key}\n`)));
   addRotateKeyCommand(secrets, action);
 }
 
@@ -107,7 +100,7 @@ function addValueCommands(secrets: Command, action: Action, host: SecretHost): v
           const lines = written.flatMap((one) =>
             one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`,
           );
-          printResult(context, written, () => context.terminal.out(lines.map((line) => `${visible(line)}\n`).join('')));
+          printText(context, written, () => lines.map((line) => `${visible(line)}\n`).join(''));
           printWriteErrors(context.terminal, written);
           return finishWrite(context, written, wait);
         }),
@@ -121,7 +114,7 @@ function addValueCommands(secrets: Command, action: Action, host: SecretHost): v
         throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, { expected: `at most ${largest}` });
       const encrypted = await encryptContent(content, (await context.ops.readPublicKey()).public_key);
       const document = { kind: 'Secret', name: content.name, stack: stackOfScope(content.scope), encrypted };
-      printResult(context, document, () => context.terminal.out(`---\n${renderData('yaml', document)}`));
+      printText(context, document, () => `---\n${renderData('yaml', document)}`);
     }),
   );
 }
@@ -150,18 +143,7 @@ async function readContent(
   return { ...id, value: Buffer.from(value) };
 }
 
-function printVersions<V extends ListedVersion>(context: Context, all: V[], first: string[], cellsOf: (one: V) => string[]): number {
-  const { clock, terminal } = context;
-  printResult(context, all, () => {
-    const rows = all.map((one) => [
-      ...cellsOf(one),
-      one.version,
-      ageOf(one.created_at, clock.now()),
-      one.created_by,
-      one.services.join(', '),
-    ]);
-    const cells = rows.map((row) => row.map((text) => ({ text })));
-    terminal.out(renderTable([...first, 'VERSION', 'AGE', 'SET BY', 'USED BY'], cells, terminal.colour));
-  });
-  return exitCodes.done;
+function printVersions<V extends ListedVersion>(context: Context, all: V[], first: string[], cellsOf: (one: V) => string[]): void {
+  const versionCells = (one: V) => [one.version, ageOf(one.created_at, context.clock.now()), one.created_by, one.services.join(', ')];
+  printTable(context, all, [...first, 'VERSION', 'AGE', 'SET BY', 'USED BY'], (one) => [...cellsOf(one), ...versionCells(one)]);
 }

@@ -11,7 +11,7 @@ import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/
 import { withLocalDocker } from '#cli/images/local-docker.ts';
 import type { Ports } from '#cli/core/operations.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { follow, printResult, progressContext } from '#cli/output/result.ts';
+import { follow, printResult, printTable, progressContext } from '#cli/output/result.ts';
 import { followCompose, printPublished, printStackEvent, servicesIn } from '#cli/output/stack.ts';
 import type { Tone } from '#platform/terminal.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
@@ -86,11 +86,8 @@ export function addStackCommands(program: Command, action: Action, env: Environm
         const { terminal } = progressContext(context);
         const records = await follow(context.ops.deleteStack({ stack, force }), (event) => printStackEvent(terminal, event));
         printResult(context, records, () => undefined);
-        return finishDeletion(
-          context,
-          records.filter((one) => one.action !== 'kept'),
-          wait,
-        );
+        const deleted = records.filter((one) => one.action !== 'kept');
+        return finishDeletion(context, deleted, wait);
       }),
     );
 }
@@ -149,28 +146,17 @@ const toneOf = {
   failed: 'bad',
 } as const satisfies Record<string, Tone>;
 
+const stateOf = ({ state }: { state: keyof typeof toneOf }): Cell => ({ text: state, tone: toneOf[state] });
+
 async function list(context: Context): Promise<void> {
-  const { terminal } = context;
-  printResult(context, await context.ops.listStacks(), (stacks) => {
-    const rows = stacks.map(({ ready, services, stack, state }): Cell[] => [
-      { text: stack },
-      { text: `${ready}/${services}` },
-      { text: state, tone: toneOf[state] },
-    ]);
-    terminal.out(renderTable(['STACK', 'READY', 'STATE'], rows, terminal.colour));
-  });
+  const stacks = await context.ops.listStacks();
+  printTable(context, stacks, ['STACK', 'READY', 'STATE'], (one) => [one.stack, `${one.ready}/${one.services}`, stateOf(one)]);
 }
 
 async function status(context: Context, stack: string): Promise<void> {
   const { terminal } = context;
   printResult(context, await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(terminal, event)), (states) => {
-    const rows = states.map(({ desired, image, ready, reason = '', service, state }): Cell[] => [
-      { text: service },
-      { text: state, tone: toneOf[state] },
-      { text: `${ready}/${desired}` },
-      { text: image },
-      { text: reason },
-    ]);
+    const rows = states.map((one) => [one.service, stateOf(one), `${one.ready}/${one.desired}`, one.image, one.reason ?? '']);
     terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
     printPublished(terminal, states);
   });

@@ -17,8 +17,7 @@ import { saveCredentials } from '#install/store/client-config.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { readEntries } from '#ops/store/read.ts';
-import { printResult } from '#cli/output/result.ts';
-import { renderTable } from '#cli/output/table.ts';
+import { printResult, printTable } from '#cli/output/result.ts';
 import { asAdministrator } from '#install/store/admin.ts';
 import type { CaSource, Issued } from '#install/store/certificates.ts';
 
@@ -47,9 +46,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
         next: 'Run photoncloud-ctl store secure first',
       });
     if (options.list) {
-      const people = await access.people(user);
-      const rows = people.map((one) => [{ text: one.user }, { text: one.role }]);
-      printResult(context, people, () => terminal.out(renderTable(['USER', 'ROLE'], rows, terminal.colour)));
+      printTable(context, await access.people(user), ['USER', 'ROLE'], (one) => [one.user, one.role]);
       return exitCodes.done;
     }
     if (revoke) {

@@ -108,7 +108,7 @@ export function explainDenied(thrown: unknown): unknown {
   if (!(thrown instanceof PhotonError) || thrown.code !== 'store_denied') return thrown;
   const { message, where, cause } = thrown;
   return new PhotonError('store_denied', message, {
-    ...(where !== undefined && { where }),
+    where,
     expected: 'the role admin',
     next: 'Create one on a machine with the CA directory: photoncloud-ctl store credentials --name NAME --role admin --out DIR. Then add --config DIR/config.toml',
     cause,

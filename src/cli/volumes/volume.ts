@@ -9,7 +9,7 @@ import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
-import { follow, printResult } from '#cli/output/result.ts';
+import { follow, printResult, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
@@ -37,7 +37,7 @@ export function addVolumeCommands(program: Command, action: Action): void {
     .description('let SERVICE/SLOT start on a node with data that no record names, as after a restore')
     .action(
       action(async (context, slot, node) => {
-        printResult(context, await context.ops.bindVolume({ slot, node }), () => context.terminal.out(`volume/${slot} bound to ${node}\n`));
+        printText(context, await context.ops.bindVolume({ slot, node }), () => `volume/${slot} bound to ${node}\n`);
       }),
     );
   volume
@@ -85,45 +85,34 @@ export function addVolumeCommands(program: Command, action: Action): void {
 
 function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Context): string {
   const hasBackups = rows.some((row) => row.backup_at !== undefined);
-  return renderTable(
-    ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE', ...(hasBackups ? ['BACKUP', 'CONTENT', 'CHECKED'] : [])],
-    rows.map((row) =>
-      [
-        row.volume,
-        row.node_id,
-        bytesText(row.size_bytes),
-        row.services.join(','),
-        row.mark ?? (row.in_use ? 'yes' : 'no'),
-        ...(hasBackups ? backupCells(row, clock.now()) : []),
-      ].map((text) => ({ text })),
-    ),
-    colour,
-  );
+  const header = ['VOLUME', 'NODE', 'SIZE', 'SERVICES', 'IN USE', ...(hasBackups ? ['BACKUP', 'CONTENT', 'CHECKED'] : [])];
+  const cells = rows.map((row) => {
+    const state = row.mark ?? (row.in_use ? 'yes' : 'no');
+    const backups = hasBackups ? backupCells(row, clock.now()) : [];
+    return [row.volume, row.node_id, bytesText(row.size_bytes), row.services.join(','), state, ...backups];
+  });
+  return renderTable(header, cells, colour);
 }
 
 function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: VolumeRow, nowMs: number): string {
-  const creators = new Map([
-    [true, 'PhotonCloud'],
-    [false, 'another program: PhotonCloud never deletes it'],
-  ]);
+  const creator = isOwn === undefined ? 'unknown' : isOwn ? 'PhotonCloud' : 'another program: PhotonCloud never deletes it';
   const size = row.size_bytes === undefined ? 'unknown' : `${bytesText(row.size_bytes)}, measured ${ageOf(row.measured_at, nowMs)} ago`;
   const [age, content, checked] = backupCells(row, nowMs);
-  const lines = [
-    ['Node', row.node_id],
-    ...(row.pool === undefined ? [] : [['Pool', row.pool]]),
-    ...(row.mark === undefined ? [] : [['State', `${row.mark}: no app starts on this copy`]]),
-    ['Size', size],
-    ['Services', `${row.services.join(', ') || 'none'}${isUsed ? '' : '; no instance uses it now'}`],
-    ['Data of', dataOf.join(', ') || 'no service'],
-    ...(row.backup_at === undefined
-      ? []
-      : [
-          ['Backup', `from ${row.backup_at}, ${age} old: ${content}`],
-          ['Checked', checked || 'none'],
-        ]),
-    ['Created by', (isOwn === undefined ? undefined : creators.get(isOwn)) ?? 'unknown'],
-  ];
-  return lines.map(([name = '', text = '']) => `${`${name}:`.padEnd(12)}${visible(text)}\n`).join('');
+  const hasBackup = row.backup_at !== undefined;
+  const lines = {
+    Node: row.node_id,
+    Pool: row.pool,
+    State: row.mark && `${row.mark}: no app starts on this copy`,
+    Size: size,
+    Services: `${row.services.join(', ') || 'none'}${isUsed ? '' : '; no instance uses it now'}`,
+    'Data of': dataOf.join(', ') || 'no service',
+    Backup: hasBackup ? `from ${row.backup_at}, ${age} old: ${content}` : undefined,
+    Checked: hasBackup ? checked || 'none' : undefined,
+    'Created by': creator,
+  };
+  return Object.entries(lines)
+    .map(([name, text]) => (text === undefined ? '' : `${`${name}:`.padEnd(12)}${visible(text)}\n`))
+    .join('');
 }
 
 /** Prints the rows, and after them why sizes are absent. */

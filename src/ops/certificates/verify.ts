@@ -52,6 +52,6 @@ async function clusterRoots(context: OpContext, authorities: CertificateAuthorit
     throw new PhotonError('not_found', `no running controller of cluster ${context.clusterId} can send the trusted roots`, { next });
   return askForTrustedRoots(controllers, authorities).catch((thrown: unknown) => {
     const { code, message, where } = asPhotonError(thrown);
-    throw new PhotonError(code, message, { ...(where !== undefined && { where }), next });
+    throw new PhotonError(code, message, { where, next });
   });
 }

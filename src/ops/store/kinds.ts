@@ -25,7 +25,7 @@ export function kindOf(name: string, where?: string): Kind {
   if (kind) return kind;
   const near = nearest(name, byName.keys());
   throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not a kind of record${near ? `; did you mean ${near}?` : ''}`, {
-    ...(where !== undefined && { where }),
+    where,
     ...(near === undefined && { expected: `one of ${allKinds.join(', ')}` }),
   });
 }

@@ -92,26 +92,16 @@ export function convertCompose(input: ComposeInput): Conversion {
     return record;
   });
   const findings = sortFindings(found);
-  const isRefused = findings.some(({ effect }) => effect === 'refused');
   const relative = [...(project?.relative.values() ?? [])];
   const inactive = project?.inactive ?? [];
   const names = new Map(drafts.map(({ record, scope }) => [record.name, scope.service]));
   const { directory = '/', ownName = '' } = project ?? {};
   const own = { name: ownName, directory, services: names };
   const pullPolicies = new Map(drafts.map(({ record, scope }) => [record.name, pullPolicyOf(scope)]));
-  if (isRefused) return { project: own, pullPolicies, services: [], policies: [], builds: [], inactive, relative, secrets: [], findings };
+  const known = { project: own, pullPolicies, inactive, relative, findings };
+  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], policies: [], builds: [], secrets: [] };
   const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
-  return {
-    project: own,
-    pullPolicies,
-    services,
-    policies,
-    builds,
-    inactive,
-    relative,
-    secrets: [...(project?.secrets.values() ?? [])],
-    findings,
-  };
+  return { ...known, services, policies, builds, secrets: [...(project?.secrets.values() ?? [])] };
 }
 
 function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeof collectFindings>): Project | undefined {

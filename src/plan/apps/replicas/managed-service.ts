@@ -18,8 +18,9 @@ import { dependencyWait, upgradeWait } from '#plan/apps/services/dependencies.ts
 import { startWait } from '#plan/apps/services/grants.ts';
 import { exists, type InstanceView, servicePartsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
-import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
-import { decideRollout, type RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
+import { imageOfRevision, loginWait } from '#plan/apps/rollouts/revision-image.ts';
+import { decideRollout } from '#plan/apps/rollouts/rollout.ts';
+import type { Recording } from '#plan/apps/rollouts/revisions.ts';
 
 /** Backs up the data of a service before it gets this revision and image. `at`: the end of the backup; absent if it has no data. */
 export type BackUpBeforeUpdate = (
@@ -30,22 +31,14 @@ export type BackUpBeforeUpdate = (
 ) => 'waits' | { at?: string } | { problem: string; advice: string };
 
 /** The result of `observeService`. */
-export interface ManagedService {
-  context: PlanContext;
-  entry: Entry<Service>;
+export interface ManagedService extends Recording {
   service: Service;
-  parts: ServiceParts;
   /** Instances that are not ending. */
   running: readonly InstanceView[];
   /** If `parts` has only the canaries: the other instances that are not ending. */
   beside: readonly InstanceView[];
   /** Instances that an operator wrote by hand; `parts` contains their adopted records. */
   adoptions: readonly Adoption[];
-  decision: RolloutDecision;
-  /** The revision of its spec. With `update.follow`, it may request a later one. */
-  base: string;
-  /** What the requested revision runs; undefined until the registry has answered. */
-  image: RevisionImage | undefined;
   /** Why there is no image, if a person must act. */
   login: Explained | undefined;
   replicas: number;

@@ -39,8 +39,9 @@ export interface Recording {
   entry: Entry<Service>;
   parts: ServiceParts;
   decision: RolloutDecision;
-  /** The revision of its spec. */
+  /** The revision of its spec. With `update.follow`, it may request a later one. */
   base: string;
+  /** What the requested revision runs; undefined until the registry has answered. */
   image: RevisionImage | undefined;
 }
 

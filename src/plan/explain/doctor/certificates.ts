@@ -30,13 +30,9 @@ export function checkCertificatesInUse({ nowMs, store }: DoctorFacts, agent: Age
   const elsewhere = isKnown(others) ? [] : [notChecked({ ...others, unknown: `certificates of other nodes: ${others.unknown}` })];
   const revoked = troublesOf(store.revoked, (records) => revocationTroubles(held, records, nowMs));
   const issuers = troublesOf(store.authorities, (record) => issuerTroubles(held, record));
+  const expiring = [...timeTroubles(held, nowMs), ...elsewhere];
   return [
-    ...checkFindings(
-      'expiry',
-      [...timeTroubles(held, nowMs), ...elsewhere],
-      held.length,
-      'certificates in use are valid and renewed in time',
-    ),
+    ...checkFindings('expiry', expiring, held.length, 'certificates in use are valid and renewed in time'),
     ...checkFindings('revoked', revoked, held.length, 'no certificate in use is revoked'),
     ...checkFindings('issuer', issuers, held.length, 'the signing CA issued all certificates in use'),
   ];
@@ -110,23 +106,10 @@ function heldElsewhere({ alive, assigned, issued, nodeCertificates }: HolderReco
   return { value: certificateInventory(records, 0).filter(isUsed).map(heldOf) };
 }
 
-function heldOf({
-  ca_id: caId,
-  expires_at,
-  fingerprint_sha256: fingerprint,
-  holder,
-  issued_at = '',
-  node_id: nodeId = '',
-}: InventoryEntry): Held {
+function heldOf(entry: InventoryEntry): Held {
+  const { ca_id: caId, fingerprint_sha256: fingerprint, holder, node_id: nodeId = '' } = entry;
   const ofNode = holder.startsWith('node/');
-  const notBefore = (parseTimestamp(issued_at) ?? 0) - backdateMs;
-  return {
-    who: ofNode ? holder : `${holder} on ${nodeId}`,
-    nodeId,
-    ofNode,
-    fingerprint,
-    notBefore,
-    notAfter: parseTimestamp(expires_at) ?? 0,
-    caId,
-  };
+  const notBefore = (parseTimestamp(entry.issued_at ?? '') ?? 0) - backdateMs;
+  const notAfter = parseTimestamp(entry.expires_at) ?? 0;
+  return { who: ofNode ? holder : `${holder} on ${nodeId}`, nodeId, ofNode, fingerprint, notBefore, notAfter, caId };
 }

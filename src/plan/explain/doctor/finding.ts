@@ -33,16 +33,12 @@ export function troublesOf<T>(fact: Known<T>, check: (value: T) => (Trouble | un
   return isKnown(fact) ? check(fact.value) : [notChecked(fact)];
 }
 
+const secondsByUnit = Object.entries({ day: 86_400, hour: 3600, minute: 60 });
+
 /** Formats a duration in words, such as `3 hours`. */
 export function span(ms: number): string {
   const seconds = Math.round(Math.abs(ms) / 1000);
-  const [unit, size] = (
-    [
-      ['day', 86_400],
-      ['hour', 3600],
-      ['minute', 60],
-    ] as const
-  ).find(([, size]) => seconds >= 2 * size) ?? ['second', 1];
+  const [unit, size] = secondsByUnit.find(([, size]) => seconds >= 2 * size) ?? ['second', 1];
   const amount = Math.floor(seconds / size);
   return `${amount} ${unit}${amount === 1 ? '' : 's'}`;
 }

@@ -32,6 +32,8 @@ export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
       .filter(({ holder }) => !assigned.has(`${nodeId}/${holder.name}`))
       .map(({ who }) => troubleOf(reasonOf('certificate_unassigned', { holder: who }), { node: nodeId })),
   );
+  const untrusted = troublesOf(roots, (ids) => bundleTroubles(store, ids));
+  const outdated = recorded.map((one) => recordTrouble(store, agent, one));
   return [
     ...checkFindings(
       'certificate',
@@ -39,19 +41,9 @@ export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
       holders.length,
       'each certificate has a chain to the trust bundle, only its own URI name, and its own key',
     ),
-    ...checkFindings(
-      'trust_bundle',
-      troublesOf(roots, (ids) => bundleTroubles(store, ids)),
-      1,
-      'the trust bundle has exactly the roots that the cluster trusts',
-    ),
+    ...checkFindings('trust_bundle', untrusted, 1, 'the trust bundle has exactly the roots that the cluster trusts'),
     ...checkFindings('assignment', unassigned, ofServices.length, 'services with a certificate here are assigned to this node'),
-    ...checkFindings(
-      'certificate_record',
-      recorded.map((one) => recordTrouble(store, agent, one)),
-      recorded.length,
-      'each certificate is the latest one in the store',
-    ),
+    ...checkFindings('certificate_record', outdated, recorded.length, 'each certificate is the latest one in the store'),
   ];
 }
 

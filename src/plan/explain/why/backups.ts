@@ -7,26 +7,19 @@ import { agesOf, backupFindings } from '#plan/backups/findings.ts';
 import { nextAttemptMs } from '#plan/backups/plan.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
-import type { Why } from './parts.ts';
+import { recordsOf, type Why } from './parts.ts';
 
 const mostSlots = 8;
 
 export function explainBackups(why: Why, name: string): void {
   const { answer, tables } = why;
   const { nowMs } = why.snapshot;
-  const records = [...(tables.backups.get(name)?.values() ?? [])]
-    .map(({ record }) => record)
-    .sort((a, b) => Number(a.slot) - Number(b.slot));
+  const records = recordsOf(tables.backups.get(name)).sort((a, b) => Number(a.slot) - Number(b.slot));
   const service = tables.services.get(name)?.record;
   const { schedule, target } = (service && records.length > 0 && backupSettingsOf(service, tables)) || {};
   if (schedule) answer.desired.push(`backups on the schedule ${schedule.cron}${target ? `, to ${target.name}` : ''}`);
-  const volumes = [...tables.volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
-  const unsaved =
-    unsavedData(
-      [...tables.services.values()].map(({ record }) => record),
-      volumes,
-      tables,
-    ).get(name) ?? [];
+  const volumes = [...tables.volumes.values()].flatMap(recordsOf);
+  const unsaved = unsavedData(recordsOf(tables.services), volumes, tables).get(name) ?? [];
   answer.actual.push(...unsaved.map(({ message }) => message));
   const ageOf = (at: string | undefined): string => (at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`);
   for (const [index, record] of records.entries()) {

@@ -4,12 +4,12 @@ import { desiredOf, healthOf } from '#model/apps/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import type { ErrorCode } from '#model/core/errors.ts';
-import type { Event, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { Event, ServiceInstance } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
 import { backoffFor, type BackoffRule, crashBackoff } from '#plan/core/backoff.ts';
-import { assignmentOfInstance, type Why } from './parts.ts';
+import { assignmentOfInstance, plannedStatus, type Why } from './parts.ts';
 
 /** Failures that the agent retries. */
 const failures: readonly ErrorCode[] = [
@@ -78,18 +78,14 @@ function followNode(why: Why, record: ServiceInstance): void {
 
 /** Describes what the planner does with an instance in `inMs` if its node stays lost. */
 export function outlookText(why: Why, { instance_id: id, service, slot }: ServiceInstance, inMs: number): string | undefined {
-  const { actions } = why.planIn(inMs);
+  const plan = why.planIn(inMs);
   const isOwn = (record: AnyRecord | undefined): boolean =>
     record !== undefined && 'instance_id' in record && 'state' in record && record.service === service && record.slot === slot;
-  if (actions.some(({ kind, writes }) => kind === 'instance_create' && writes.some(({ record }) => isOwn(record))))
+  if (plan.actions.some(({ kind, writes }) => kind === 'instance_create' && writes.some(({ record }) => isOwn(record))))
     return `${id} is replaced on another node`;
   const own = why.context.key('instance', service, id);
-  if (actions.some(({ key, kind }) => key === own && kind === 'instance_delete')) return `${id} is removed`;
-  const key = why.context.key('service-status', service);
-  const status = actions.find((action) => action.kind === 'status_write' && action.key === key)?.writes[0]?.record as
-    | ServiceStatus
-    | undefined;
-  const blocked = (status ?? why.tables.statuses.get(service)?.record)?.blocked ?? [];
+  if (plan.actions.some(({ key, kind }) => key === own && kind === 'instance_delete')) return `${id} is removed`;
+  const blocked = (plannedStatus(why, plan, service) ?? why.tables.statuses.get(service)?.record)?.blocked ?? [];
   const held = blocked.find((one) => one.slot === slot);
   switch (held?.reason) {
     case 'pinned':

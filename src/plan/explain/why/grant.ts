@@ -5,7 +5,7 @@ import { workloadOfService } from '#plan/grants/grants.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { gapAfter, grantAfter, type ServiceChange } from '#plan/apps/services/grant-changes.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
-import type { Why } from './parts.ts';
+import { recordsOf, type Why } from './parts.ts';
 
 /** Returns sentences about what a service asks for and what is granted; none if it is confined and has no grant. */
 export function grantLines(why: Why, name: string): string[] {
@@ -30,14 +30,12 @@ export function grantLines(why: Why, name: string): string[] {
 /** Returns the key and the value of the grant that a service lacks. That grant also covers the instances that run. */
 function missingGrantLines({ context, tables }: Why, service: Service): string[] {
   const { name } = service;
-  const recordsOf = <T>(table: ReadonlyMap<string, ReadonlyMap<string, { record: T }>>): T[] =>
-    [...(table.get(name)?.values() ?? [])].map(({ record }) => record);
   const change: ServiceChange = {
     grant: tables.grants.get(name)?.record,
     before: service,
     after: service,
     reserved: context.reserved,
-    revisions: recordsOf(tables.revisions),
+    revisions: recordsOf(tables.revisions.get(name)),
     registered: [],
     laterRevisions: false,
     isUndo: false,
@@ -45,9 +43,9 @@ function missingGrantLines({ context, tables }: Why, service: Service): string[]
   };
   if (!gapAfter(change)) return [];
   const grant = grantAfter(change, {
-    assignments: recordsOf(tables.assignments),
+    assignments: recordsOf(tables.assignments.get(name)),
     fromRevision: tables.statuses.get(name)?.record.rollout?.from_revision,
-    runs: recordsOf(tables.jobRuns).filter((run) => !hasEnded(run)),
+    runs: recordsOf(tables.jobRuns.get(name)).filter((run) => !hasEnded(run)),
     isIncomplete: false,
   });
   return [

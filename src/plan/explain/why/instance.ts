@@ -18,13 +18,12 @@ import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 import { failsAt, outlookText, followAttempt, followInstance } from './follow.ts';
 import {
   assignmentOfInstance,
-  brokenSince,
+  blockBroken,
+  eventTimeMs,
   followPlan,
-  invalidRecordReason,
   lastEvent,
   releaseCommandOf,
   replaceAdvice,
-  eventTimeMs,
   type Why,
 } from './parts.ts';
 
@@ -40,18 +39,10 @@ export function explainInstance(why: Why, service: string, id: string): boolean 
     answer.actual.push(instanceLine(why, record));
     if (record.restarts !== undefined) answer.actual.push(`restarted ${record.restarts} ${record.restarts === 1 ? 'time' : 'times'}`);
   } else answer.actual.push(broken.length > 0 ? 'unknown: its record is invalid' : 'its record is missing, its assignment exists');
-  for (const one of broken) {
-    why.block(`${one.kind} ${id}`, invalidRecordReason(one, 'the instance does not change'), {
-      since: brokenSince(why, one),
-      about: { edit: editCommand(one.kind, ...Object.values(one.ids)) },
-    });
-  }
+  for (const one of broken)
+    blockBroken(why, `${one.kind} ${id}`, one, editCommand(one.kind, ...Object.values(one.ids)), 'the instance does not change');
   const brokenService = context.invalid.services.get(service);
-  if (brokenService)
-    why.block(`service ${service}`, invalidRecordReason(brokenService, 'its instances do not change'), {
-      since: brokenSince(why, brokenService),
-      about: { edit: editCommand('service', service) },
-    });
+  if (brokenService) blockBroken(why, `service ${service}`, brokenService, editCommand('service', service), 'its instances do not change');
   if (record) {
     blockInstance(why, record);
     followInstance(why, record);

@@ -10,10 +10,11 @@ import { editCommand } from '#model/core/commands.ts';
 import { failsAt, followInstance } from './follow.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
-import { blockCertificates, brokenSince, followPlan, invalidRecordReason, releaseCommandOf, type Why } from './parts.ts';
+import { blockBroken, blockCertificates, followPlan, releaseCommandOf, type Why } from './parts.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
 import { explainTurn, rebootFailure } from '#plan/reboots/advance.ts';
+import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 
 const mostLeft = 12;
 
@@ -30,12 +31,7 @@ export function explainNode(why: Why, id: string): boolean {
   if (entry?.record.container_engine !== undefined) answer.actual.push(`${entry.record.container_engine} runs its containers`);
   const peer = tables.peers.get(entry?.record.ip ?? '')?.record;
   if (peer?.endpoint !== undefined) answer.actual.push(`at ${peer.address} in the WireGuard mesh, and at ${peer.endpoint} outside it`);
-  if (broken) {
-    why.block(`node ${id}`, invalidRecordReason(broken, 'nothing on the node changes'), {
-      since: brokenSince(why, broken),
-      about: { edit: editCommand('node', id) },
-    });
-  }
+  if (broken) blockBroken(why, `node ${id}`, broken, editCommand('node', id), 'nothing on the node changes');
   if (context.invalid.liveness.has(id))
     why.block(
       `node ${id}`,
@@ -76,8 +72,7 @@ function explainRollingReboot(why: Why, id: string): void {
 }
 
 function instancesOn({ tables }: Why, id: string) {
-  return [...tables.instances.values()]
-    .flatMap((row) => [...row.values()])
+  return entriesOf(tables.instances)
     .filter(({ record }) => record.node_id === id)
     .sort((a, b) => (a.key < b.key ? -1 : 1));
 }

@@ -2,7 +2,7 @@
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import { dependenciesOf, dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
-import type { Assignment, Event, JobRun, Service, ServiceInstance } from '#model/core/generated.ts';
+import type { Assignment, Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { clusterActionKinds } from '#plan/core/cluster/actions.ts';
@@ -139,10 +139,20 @@ export function lastEvent(events: readonly Entry<Event>[], kind: EventKind, id: 
   return last;
 }
 
+/** Returns the records of a table, or of one row of a nested table. */
+export function recordsOf<R>(table: ReadonlyMap<string, Entry<R>> | undefined): R[] {
+  return [...(table?.values() ?? [])].map(({ record }) => record);
+}
+
+/** Returns the status of a service that these actions write. */
+export function plannedStatus({ context }: Why, { actions }: ClusterPlan, service: string): ServiceStatus | undefined {
+  const key = context.key('service-status', service);
+  return actions.find((action) => action.kind === 'status_write' && action.key === key)?.writes[0]?.record as ServiceStatus | undefined;
+}
+
 /** Returns the assignment of an instance, on any node. */
 export function assignmentOfInstance({ tables }: Why, service: string, id: string): Assignment | undefined {
-  for (const { record } of tables.assignments.get(service)?.values() ?? []) if (record.instance_id === id) return record;
-  return undefined;
+  return recordsOf(tables.assignments.get(service)).find((record) => record.instance_id === id);
 }
 
 /** Returns the active run of a job. If there are several, the oldest one, for which the next scheduled run waits. */
@@ -199,7 +209,7 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
   const [first] = waits;
   if (first === undefined) return undefined;
   const look = adviceOn('waiting_for_dependency', {}, { services: [first] });
-  const instances = [...(tables.instances.get(first)?.values() ?? [])].map(({ record }) => record);
+  const instances = recordsOf(tables.instances.get(first));
   const stuck = instances.find((one) => desiredOf(one) === 'running' && one.state !== 'ready' && one.reason !== undefined);
   const cause = stuck && reasonIn(stuck, stuck.state ?? 'pending');
   return cause ? `fix ${first} first (${cause.reason}: ${cause.message}): photoncloud-ctl why service/${first}` : look;
@@ -211,8 +221,13 @@ export function invalidRecordReason({ problems: [problem] }: InvalidRecord, effe
   return { reason: 'invalid_record', message: `its record is invalid: ${place}${effect === undefined ? '' : `; ${effect}`}` };
 }
 
+/** Adds an unreadable record as an obstacle. `effect`: its consequence. `edit`: the command that repairs it. */
+export function blockBroken(why: Why, subject: string, broken: InvalidRecord, edit: string, effect?: string): void {
+  why.block(subject, invalidRecordReason(broken, effect), { since: brokenSince(why, broken), about: { edit } });
+}
+
 /** Returns since when a record is invalid: from the conditions of affected services, else from its latest event. */
-export function brokenSince({ events, tables }: Why, { key }: InvalidRecord): string | undefined {
+function brokenSince({ events, tables }: Why, { key }: InvalidRecord): string | undefined {
   for (const { record } of tables.statuses.values()) {
     const reported = record.conditions.find((condition) => condition.type === 'invalid_record' && condition.key === key);
     if (reported) return reported.since;

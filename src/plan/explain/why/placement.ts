@@ -14,7 +14,7 @@ import { dataHomeOf } from '#plan/volumes/placement.ts';
 import { nodesWithOldCopy } from '#plan/moves/revert.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand, releaseVolumeCommand, revertCommand } from '#model/core/commands.ts';
-import { activeRun, dependencyAdvice, isBound, releaseCommandOf, type Why } from './parts.ts';
+import { activeRun, dependencyAdvice, isBound, recordsOf, releaseCommandOf, type Why } from './parts.ts';
 import { type NodeSearch, refusingFilters, remedyOf } from './remedy.ts';
 
 const mostNodes = 10;
@@ -123,6 +123,6 @@ export function blockStart(why: Why, what: string, service: Service): boolean {
 
 /** Returns the instance of a slot if only the operator may move it. */
 function boundIn(why: Why, service: string, slot: number): ServiceInstance | undefined {
-  const records = [...(why.tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
+  const records = recordsOf(why.tables.instances.get(service));
   return records.find((one) => one.slot === slot && one.job === undefined && isBound(why, one) && why.tables.nodes.has(one.node_id));
 }

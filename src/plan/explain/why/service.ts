@@ -24,15 +24,16 @@ import { explainMoves, explainRebalance } from './moves.ts';
 import { blockStart, blockWaiting } from './placement.ts';
 import { blockRun, followRun, runLine } from './run.ts';
 import {
+  activeRun,
+  blockBroken,
   blockCertificates,
-  brokenSince,
+  eventTimeMs,
   followPlan,
+  plannedStatus,
+  recordsOf,
   replaceAdvice,
   shortKey,
-  eventTimeMs,
   timeText,
-  activeRun,
-  invalidRecordReason,
   whenDependenciesAre,
   type Why,
 } from './parts.ts';
@@ -46,13 +47,11 @@ const mostRuns = 3;
  * Otherwise the status that the controller is about to write.
  */
 function statusNow(why: Why, name: string): ServiceStatus | undefined {
-  const key = why.context.key('service-status', name);
   const recorded = why.tables.statuses.get(name)?.record;
   const asked = why.tables.services.get(name)?.modRevision ?? 0;
   // Without a leader, no plan is executed.
   if (why.leader === undefined || (recorded && recorded.observed_mod_revision >= asked)) return recorded;
-  const written = why.plan.actions.find((action) => action.kind === 'status_write' && action.key === key);
-  return (written?.writes[0]?.record as ServiceStatus | undefined) ?? recorded;
+  return plannedStatus(why, why.plan, name) ?? recorded;
 }
 
 /** Adds the service to the answer; false if nothing of it exists. */
@@ -70,12 +69,7 @@ export function explainService(why: Why, name: string): boolean {
   const runs = runsOf(why, name);
   answer.actual.push(...instanceLines(why, instances), ...siteLines(why, instances), ...runs.slice(0, mostRuns).map(runLine));
   if (entry) answer.actual.push(...limitLines(why, entry.record, instances));
-  if (broken) {
-    why.block(`service ${name}`, invalidRecordReason(broken, 'its instances do not change'), {
-      since: brokenSince(why, broken),
-      about: { edit: editCommand('service', name) },
-    });
-  }
+  if (broken) blockBroken(why, `service ${name}`, broken, editCommand('service', name), 'its instances do not change');
   const observed = tables.statuses.get(name)?.record.observed_mod_revision ?? 0;
   if (entry && observed < entry.modRevision && leader !== undefined && !why.storeFull)
     why.block(`service ${name}`, explain('not_seen', { written: entry.modRevision, seen: observed }));
@@ -99,10 +93,7 @@ export function explainService(why: Why, name: string): boolean {
 
 /** Adds that no node can run a module, unless a run reports that already. */
 function blockModule(why: Why, service: Service): void {
-  const message = missingModuleDriver(
-    service,
-    [...why.tables.nodes.values()].map(({ record }) => record),
-  );
+  const message = missingModuleDriver(service, recordsOf(why.tables.nodes));
   if (message !== undefined && !why.answer.blocked.some(({ reason }) => reason === 'no_node'))
     why.block(`service ${service.name}`, { reason: 'no_node', message }, { advice: enableDriver });
 }
@@ -110,7 +101,7 @@ function blockModule(why: Why, service: Service): void {
 /** Adds where TCP and UDP routes listen and `.local` names are announced, and what prevents that on a node. */
 function explainRoutes(why: Why, service: Service, status: ServiceStatus | undefined): void {
   const { liveness, nodes } = why.tables;
-  const all = [...nodes.values()].map(({ record }) => record);
+  const all = recordsOf(nodes);
   const alive = all.filter(({ node_id: id }) => liveness.has(id));
   const { missing, served } = streamStates(service, alive, status?.conditions);
   if (served.length > 0) why.answer.actual.push(`listens at ${served.join(', ')}`);
@@ -132,9 +123,9 @@ function blockBarred(why: Why, name: string, instances: readonly ServiceInstance
 
 function instancesOf({ tables }: Why, name: string): ServiceInstance[] {
   const rank = (record: ServiceInstance): number => (record.state === 'ready' && (record.desired ?? 'running') === 'running' ? 1 : 0);
-  return [...(tables.instances.get(name)?.values() ?? [])]
-    .map(({ record }) => record)
-    .sort((a, b) => rank(a) - rank(b) || (a.slot ?? 0) - (b.slot ?? 0) || (a.instance_id < b.instance_id ? -1 : 1));
+  return recordsOf(tables.instances.get(name)).sort(
+    (a, b) => rank(a) - rank(b) || (a.slot ?? 0) - (b.slot ?? 0) || (a.instance_id < b.instance_id ? -1 : 1),
+  );
 }
 
 function describeDesired(service: Service | undefined, broken: boolean): string[] {
@@ -200,8 +191,7 @@ function limitLines({ tables }: Why, service: Service, instances: readonly Servi
 
 /** Returns the runs of a job, newest first. */
 function runsOf({ tables }: Why, name: string): JobRun[] {
-  const runs = [...(tables.jobRuns.get(name)?.values() ?? [])].map(({ record }) => record);
-  return runs.sort((a, b) => (a.created_at < b.created_at ? 1 : -1));
+  return recordsOf(tables.jobRuns.get(name)).sort((a, b) => (a.created_at < b.created_at ? 1 : -1));
 }
 
 /** Adds a failed rollout, after what prevented it from starting instances. */

@@ -21,16 +21,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { explainInstance } from './instance.ts';
 import { explainNode } from './node.ts';
-import {
-  brokenSince,
-  type Explanation,
-  lastEvent,
-  eventTimeMs,
-  invalidRecordReason,
-  type Why,
-  type WhyInput,
-  type WhySubject,
-} from './parts.ts';
+import { blockBroken, eventTimeMs, type Explanation, lastEvent, recordsOf, type Why, type WhyInput, type WhySubject } from './parts.ts';
 import { explainRun } from './run.ts';
 import { explainService } from './service.ts';
 
@@ -74,7 +65,7 @@ function begin(input: WhyInput): Why {
     plans.set(ms, plan);
     return plan;
   };
-  const signers = signingApis([...input.snapshot.tables.controllers.values()].map(({ record }) => record));
+  const signers = signingApis(recordsOf(input.snapshot.tables.controllers));
   return {
     ...input,
     planIn,
@@ -118,20 +109,14 @@ function explainCluster(why: Why): void {
     );
     why.block('the cluster', explainCode('no_leader', last > 0 ? { last: timestamp(last) } : {}));
   }
-  if (brokenMeta && !misfit) {
-    why.block('the cluster', invalidRecordReason(brokenMeta), {
-      since: brokenSince(why, brokenMeta),
-      about: { edit: editCommand('cluster') },
-    });
-  }
+  if (brokenMeta && !misfit) blockBroken(why, 'the cluster', brokenMeta, editCommand('cluster'));
 }
 
 /** Adds a sealed or lost master key to the answer. Even a service without secrets can wait for it, such as for a registry login. */
 function explainMasterKey(why: Why, name: string): void {
   const { controllers, masterKeys, services } = why.tables;
   if (why.answer.blocked.length === 0 && secretsOf(services.get(name)?.record ?? {}).length === 0) return;
-  const live = [...controllers.values()].map(({ record }) => record);
-  for (const problem of keyProblems(masterKeys?.record, live))
+  for (const problem of keyProblems(masterKeys?.record, recordsOf(controllers)))
     if (problem.code === 'sealed' || problem.code === 'master_key_lost') why.block('the cluster', explainReason(problem));
 }
 

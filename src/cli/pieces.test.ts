@@ -17,7 +17,7 @@ import { progressOf } from '#plan/apps/rollouts/progress.ts';
 import { renderData } from '#cli/output/result.ts';
 import { statusText, recordTable } from './output/columns.ts';
 import { viewOf } from './output/view.ts';
-import { renderTable } from './output/table.ts';
+import { type Cell, renderTable } from './output/table.ts';
 import { visible } from '#platform/terminal.ts';
 import { mergeEdit } from '#ops/records/edit.ts';
 import { runHere } from './testing/run.ts';
@@ -272,7 +272,7 @@ test('a job is not ok if its last completed run has failed', () => {
       listed('job-run', `web/r${at}`, { service: 'web', run_id: `r${at}`, created_at: `${at}`, state }),
     );
     const view = viewOf(0, [listed('service-status', 'web', { ...ready, desired: 0, ready: 0 }), ...runs]);
-    return recordTable('service', [job], view, false).rows[0]?.at(-1)?.text;
+    return (recordTable('service', [job], view, false).rows[0]?.at(-1) as Cell).text;
   };
   assert.deepEqual(
     [textAfter(), textAfter('failed', 'succeeded'), textAfter('succeeded', 'failed', 'running')],

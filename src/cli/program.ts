@@ -3,7 +3,7 @@
 // after the command.
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { Command, CommanderError, Option } from '@commander-js/extra-typings';
+import { type Command, CommanderError, Option } from '@commander-js/extra-typings';
 import type { PersonOptions } from '#api/person.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ClusterSection } from '#platform/config.ts';
@@ -27,7 +27,7 @@ import { addNodeCommands } from '#cli/nodes/index.ts';
 import { clusterOf, configFileFor, type Environment, type GlobalFlags, resolveSettings, type Settings } from '#cli/core/options.ts';
 import { stateDirectory } from '#platform/user-directories.ts';
 import { addStoreCommands, explainDenied } from '#cli/store/index.ts';
-import type { Action, ActionWith, DirectAction, StoreAction } from '#cli/core/command.ts';
+import { createCommand, type Runner, type Runners } from '#cli/core/command.ts';
 import { addAlertCommands } from '#cli/explain/alert.ts';
 import { addApplyCommands } from '#cli/records/apply.ts';
 import { addDatabaseCommands } from '#cli/databases/db.ts';
@@ -191,9 +191,9 @@ async function checkDirect(flags: GlobalFlags, { env, isDirect }: Host): Promise
 }
 
 /** Wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
-function runners(host: Host, open: Open, ran: (code: number) => void): { action: Action; storeAction: StoreAction } {
+function runners(host: Host, open: Open, ran: (code: number) => void): Runners {
   const flagsOf = (given: unknown[]): GlobalFlags => (given.at(-1) as Command).optsWithGlobals();
-  const onStore: DirectAction =
+  const onCluster: Runner<DirectContext> =
     (run, storeOf) =>
     async (...given) => {
       const context = await open(flagsOf(given), host, await storeOf?.(...given));
@@ -206,7 +206,7 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
         await context.store.close();
       }
     };
-  const storeAction: StoreAction =
+  const onStore: Runner<StoreContext> =
     (run) =>
     async (...given) => {
       await checkDirect(flagsOf(given), host);
@@ -219,30 +219,29 @@ function runners(host: Host, open: Open, ran: (code: number) => void): { action:
         await context.store.close();
       }
     };
-  const direct: DirectAction =
+  const direct: Runner<DirectContext> =
     (run, storeOf) =>
     async (...given) => {
       await checkDirect(flagsOf(given), host);
-      return onStore(run, storeOf)(...given);
+      return onCluster(run, storeOf)(...given);
     };
-  const action: ActionWith<Context> =
+  const anywhere: Runner<Context> =
     (run, storeOf) =>
     async (...given) => {
       const context = await openChosenApi(flagsOf(given), host);
-      if (!context) return onStore(run, storeOf)(...given);
+      if (!context) return onCluster(run, storeOf)(...given);
       try {
         ran((await run(context, ...given)) ?? exitCodes.done);
       } finally {
         await context.close();
       }
     };
-  return { action: Object.assign(action, { direct }), storeAction };
+  return { anywhere, direct, onStore, ran };
 }
 
-function installHostOf(host: Host, open: Open, ran: (code: number) => void): InstallHost & { ran: typeof ran } {
+function installHostOf(host: Host, open: Open): InstallHost {
   return {
     ...host,
-    ran,
     open: (flags, other) => open(flags, { ...host, ...other }),
     execute: (other) => execute({ ...host, ...other, isDirect: true }, open),
     readTargetKeys: (given, input) => readKeys(host, given, input),
@@ -250,8 +249,8 @@ function installHostOf(host: Host, open: Open, ran: (code: number) => void): Ins
   };
 }
 
-function rootCommand(host: Host) {
-  return new Command('photoncloud-ctl')
+function rootCommand(host: Host, commandRunners: Runners) {
+  return createCommand('photoncloud-ctl', commandRunners)
     .configureOutput({ writeOut: host.terminal.out, writeErr: host.terminal.err })
     .description('manage a PhotonCloud cluster')
     .version(version, '--version')
@@ -278,67 +277,66 @@ function rootCommand(host: Host) {
 
 /** Defines the program with its commands; `ran` gets the exit code. */
 function build(host: Host, open: Open, ran: (code: number) => void): Command {
-  const program = rootCommand(host);
-  const { action, storeAction } = runners(host, open, ran);
-  addLoginCommands(program, host, ran);
-  addGetCommand(program, action);
-  addWatchCommand(program, action);
-  addDescribeCommand(program, action);
-  addPutCommand(program, action, host.stdin);
-  addDeleteCommand(program, action);
-  addEditCommand(program, action, host.env);
-  addApplyCommands(program, action, host.stdin);
-  addRolloutCommands(program, action);
-  addScaleCommand(program, action);
-  addRebalanceCommand(program, action);
-  addGrantCommands(program, action);
-  addSecretCommands(program, action, host);
+  const program = rootCommand(host, runners(host, open, ran));
+  addLoginCommands(program, host);
+  addGetCommand(program);
+  addWatchCommand(program);
+  addDescribeCommand(program);
+  addPutCommand(program, host.stdin);
+  addDeleteCommand(program);
+  addEditCommand(program, host.env);
+  addApplyCommands(program, host.stdin);
+  addRolloutCommands(program);
+  addScaleCommand(program);
+  addRebalanceCommand(program);
+  addGrantCommands(program);
+  addSecretCommands(program, host);
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
-  addNodeCommands(program, action, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
-  addPeerCommands(program, action);
-  addCredentialCommands(program, action, host.env);
-  addAuditCommands(program, action);
-  addAuthCommands(program, action);
-  addLogsCommand(program, action);
-  addPortForwardCommand(program, action);
-  addTopCommand(program, action);
-  addVolumeCommands(program, action);
-  addBackupCommands(program, action, host.stdin);
-  addImageCommands(program, action, host.env);
-  addRegistryCommands(program, action, host.stdin);
-  addAlertCommands(program, action, host.stdin);
-  addDebugCommand(program, action, host);
-  addExecCommand(program, action, host);
-  addCopyCommand(program, action, host.streams);
-  addRunCommand(program, action, host);
-  addDatabaseCommands(program, action, host);
-  addJobCommands(program, action);
-  addCertCommands(program, action, host.env);
-  addTlsCommands(program, action);
-  addInitCommand(program, action.direct, host.env);
-  addUpgradeCommand(program, action.direct, host.env);
-  addStatusCommand(program, action);
-  addProblemsCommand(program, action);
-  addWhyCommand(program, action);
-  addEventsCommand(program, action);
-  addPolicyCommands(program, action, host.env);
-  addMeshCommands(program, action, host.env);
-  addDoctorCommand(program, action, host.env);
-  addStoreCommands(program, action.direct, storeAction, host.env);
-  addClusterCommands(program, action, host.env, host.stdin);
-  addComposeCommands(program, host, ran);
-  addStackCommands(program, action, host.env);
+  addNodeCommands(program, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
+  addPeerCommands(program);
+  addCredentialCommands(program, host.env);
+  addAuditCommands(program);
+  addAuthCommands(program);
+  addLogsCommand(program);
+  addPortForwardCommand(program);
+  addTopCommand(program);
+  addVolumeCommands(program);
+  addBackupCommands(program, host.stdin);
+  addImageCommands(program, host.env);
+  addRegistryCommands(program, host.stdin);
+  addAlertCommands(program, host.stdin);
+  addDebugCommand(program, host);
+  addExecCommand(program, host);
+  addCopyCommand(program, host.streams);
+  addRunCommand(program, host);
+  addDatabaseCommands(program, host);
+  addJobCommands(program);
+  addCertCommands(program, host.env);
+  addTlsCommands(program);
+  addInitCommand(program, host.env);
+  addUpgradeCommand(program, host.env);
+  addStatusCommand(program);
+  addProblemsCommand(program);
+  addWhyCommand(program);
+  addEventsCommand(program);
+  addPolicyCommands(program, host.env);
+  addMeshCommands(program, host.env);
+  addDoctorCommand(program, host.env);
+  addStoreCommands(program, host.env);
+  addClusterCommands(program, host.env, host.stdin);
+  addComposeCommands(program, host);
+  addStackCommands(program, host.env);
   addCompletionCommands(program, {
     ...host,
     open: (flags) => openStore(flags, host),
     openApi: (flags, signal) => openChosenApi(flags, { ...host, signal }),
     parser: () => build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
   });
-  addDevCommand(program, host, ran);
-  const installHost = installHostOf(host, open, ran);
-  addInstallCommands(program, installHost, action.direct);
-  addControlPlaneCommands(program, action.direct, installHost, host.stdin);
+  addDevCommand(program, host);
+  const installHost = installHostOf(host, open);
+  addInstallCommands(program, installHost);
+  addControlPlaneCommands(program, installHost, host.stdin);
   return program;
 }
 

@@ -20,6 +20,16 @@ export interface InstallContext extends SecretsContext {
   learnEndpoints?(context: InstallContext): Promise<void>;
 }
 
+/** Runs `use` with a context that the caller has opened, and closes it. */
+export async function closingAfter<C extends InstallContext, T>(context: C, use: (context: C) => Promise<T>): Promise<T> {
+  try {
+    return await use(context);
+  } finally {
+    await context.audit.close();
+    await context.store.close();
+  }
+}
+
 /** For the steps that run on a machine which may have no cluster yet. */
 export interface InstallHost {
   env: NodeJS.ProcessEnv;

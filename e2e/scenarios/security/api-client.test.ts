@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
-import { Command } from '@commander-js/extra-typings';
 import { answerPath, mediaTypes, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
 import { Answers } from '#cli/api/answers.ts';
+import { createCommand } from '#cli/core/command.ts';
 import { addEditCommand } from '#cli/records/edit.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { runHere } from '#cli/testing/run.ts';
@@ -196,12 +196,12 @@ test('edit writes no file at a path that a controller chooses', async () => {
   const context = testContext();
   const record = { id: '', kind: `${'../'.repeat(20)}${scratch.dir}/planted`, text: 'planted' };
   const ops = { readForEdit: () => Promise.resolve(record) };
-  const program = new Command();
-  const action =
+  const anywhere =
     (run: (...given: unknown[]) => unknown) =>
     (...given: unknown[]) =>
       run({ ...context, ops }, ...given);
-  addEditCommand(program, action as never, { EDITOR: 'true' });
+  const program = createCommand(undefined, { anywhere } as never);
+  addEditCommand(program, { EDITOR: 'true' });
   await program.parseAsync(['edit', 'cluster'], { from: 'user' });
   assert.equal(existsSync(join(scratch.dir, 'planted.yaml')), false);
 });

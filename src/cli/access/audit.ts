@@ -3,14 +3,14 @@ import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { AuditFault, AuditFilter } from '#ops/access/audit.ts';
-import { type Action, positiveNumber } from '#cli/core/command.ts';
+import { positiveNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable, type TableRow } from '#cli/output/table.ts';
 import { printDocuments } from '#cli/output/view.ts';
 
 /** Adds `audit list` and `audit verify`. */
-export function addAuditCommands(program: Command, action: Action): void {
+export function addAuditCommands(program: Command): void {
   const audit = program.command('audit').description('read and verify the audit of all changes by operators and machines');
   audit
     .command('list')
@@ -20,11 +20,11 @@ export function addAuditCommands(program: Command, action: Action): void {
     .option('--subject <subject>', 'only records about this subject: service/web, token/ID, a node id, …')
     .option('--action <action>', 'only this action, such as record_updated or node_joined')
     .option('--limit <number>', 'at most this many records, the newest ones', positiveNumber)
-    .action(action((context, options) => list(context, options)));
+    .run((context, options) => list(context, options));
   audit
     .command('verify')
     .description('check that no record was removed, changed or reordered; exit code 1 if one was')
-    .action(action((context) => verify(context)));
+    .run((context) => verify(context));
 }
 
 async function list(context: Context, filter: AuditFilter): Promise<void> {

@@ -1,33 +1,28 @@
 // auth whoami|can-i: shows the caller's name and roles, and whether they allow an operation.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
-import type { Action } from '#cli/core/command.ts';
 import { printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 
-export function addAuthCommands(program: Command, action: Action): void {
+export function addAuthCommands(program: Command): void {
   const group = program.command('auth').description('show your roles, and what they allow');
   group
     .command('whoami')
     .description('show your name in the audit, and your roles')
-    .action(
-      action(async (context) => {
-        printText(context, await context.ops.whoAmI(), ({ name, roles }) => {
-          const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack]);
-          return renderTable(['NAME', 'ROLE', 'STACK'], rows, context.terminal.colour);
-        });
-      }),
-    );
+    .run(async (context) => {
+      printText(context, await context.ops.whoAmI(), ({ name, roles }) => {
+        const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack]);
+        return renderTable(['NAME', 'ROLE', 'STACK'], rows, context.terminal.colour);
+      });
+    });
   group
     .command('can-i <operation>')
     .description('check whether your roles allow an operation of the API, such as deploy-stack; exit with 1 if not')
     .option('--stack <stack>', 'for this stack')
-    .action(
-      action(async (context, operation, { stack }) => {
-        const answer = await context.ops.canI({ operation, stack });
-        printText(context, answer, ({ reason }) => (reason === undefined ? 'yes\n' : `no: ${visible(reason)}\n`));
-        return answer.allowed ? exitCodes.done : exitCodes.failed;
-      }),
-    );
+    .run(async (context, operation, { stack }) => {
+      const answer = await context.ops.canI({ operation, stack });
+      printText(context, answer, ({ reason }) => (reason === undefined ? 'yes\n' : `no: ${visible(reason)}\n`));
+      return answer.allowed ? exitCodes.done : exitCodes.failed;
+    });
 }

@@ -6,7 +6,7 @@ import type { CredentialSummary } from '#ops/access/credentials.ts';
 import { personRoles } from '#plan/access/person.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
-import { type Action, collect, durationFlag } from '#cli/core/command.ts';
+import { collect, durationFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { stateDirectory } from '#platform/user-directories.ts';
@@ -19,26 +19,26 @@ const groups = {
   passkey: { about: 'manage passkeys', list: 'listPasskeys', verb: 'delete', end: 'deletePasskey', done: 'deleted' },
 } as const;
 
-export function addCredentialCommands(program: Command, action: Action, env: Environment): void {
+export function addCredentialCommands(program: Command, env: Environment): void {
   program
     .command('dashboard')
     .description('print and open a link that logs a browser in once, with your roles')
-    .action(action((context) => dashboard(context, env)));
+    .run((context) => dashboard(context, env));
   for (const [name, { about, done, end, list, verb }] of Object.entries(groups)) {
     const group = program.command(name).description(about);
-    if (name === 'token') addCreateCommand(group, action);
+    if (name === 'token') addCreateCommand(group);
     group
       .command('list')
       .description(`list your ${name}s; for an operator, all`)
-      .action(action(async (context) => printList(context, await context.ops[list]())));
+      .run(async (context) => printList(context, await context.ops[list]()));
     group
       .command(`${verb} <id>`)
       .description(`${verb} a ${name}, and the logins that came from it`)
-      .action(action(async (context, id) => printText(context, await context.ops[end]({ id }), () => `${name} ${id} ${done}\n`)));
+      .run(async (context, id) => printText(context, await context.ops[end]({ id }), () => `${name} ${id} ${done}\n`));
   }
 }
 
-function addCreateCommand(group: Command, action: Action): void {
+function addCreateCommand(group: Command): void {
   group
     .command('create')
     .description('create a token, and print it once')
@@ -46,15 +46,13 @@ function addCreateCommand(group: Command, action: Action): void {
     .option('--stack <stack>', 'only for this stack; may be repeated (default: the whole cluster)', collect)
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '90d'))
     .option('--name <text>', 'its purpose, for the list')
-    .action(
-      action(async (context, { name, role, stack: stacks, ttl: ttlMs }) => {
-        const { terminal } = context;
-        printResult(context, await context.ops.createApiToken({ name, role, stacks, ttlMs }), ({ expires_at: end, id, roles, token }) => {
-          terminal.err(`token ${id} is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
-          terminal.out(`${token}\n`);
-        });
-      }),
-    );
+    .run(async (context, { name, role, stack: stacks, ttl: ttlMs }) => {
+      const { terminal } = context;
+      printResult(context, await context.ops.createApiToken({ name, role, stacks, ttlMs }), ({ expires_at: end, id, roles, token }) => {
+        terminal.err(`token ${id} is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
+        terminal.out(`${token}\n`);
+      });
+    });
 }
 
 function printList(context: Context, all: CredentialSummary[]): void {

@@ -16,15 +16,15 @@ import type { GlobalFlags } from '#cli/core/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 
-/** Adds the commands for logins. `ran` gets the exit code. */
-export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginHost, ran: (code: number) => void): void {
+/** Adds the commands for logins.  */
+export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginHost): void {
   const { env, terminal } = host;
   program
     .command('login <url>')
     .description("log in to a controller's API, and use it from now on; --context names the login")
     .option('--token-file <file>', 'file with an API token, or - for stdin (PHOTONCLOUD_TOKEN)')
     .option('--ca-fingerprint <sha256>', "fingerprint of the cluster's root CA (PHOTONCLOUD_CA_FINGERPRINT)")
-    .action(async (url, options) => ran(await (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host)));
+    .runAlone(async (url, options) => (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host));
   program
     .command('logout')
     .description('end the session of the current context, and delete its credential from this machine')

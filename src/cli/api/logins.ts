@@ -5,6 +5,7 @@ import type { Context } from '#cli/core/context.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type Environment, type GlobalFlags, ownConfigFile, resolveSettings } from '#cli/core/options.ts';
+import type { ClusterAccess } from '#api/people-protocol.ts';
 
 export type Credential = { token: string } | { cert_file: string; key_file: string };
 
@@ -18,11 +19,7 @@ export interface Login {
 }
 
 /** With what the controllers last reported about their cluster. */
-export interface SavedLogin extends Login {
-  cluster_id: string;
-  controllers: string[];
-  roots_pem: string;
-}
+export type SavedLogin = Login & ClusterAccess;
 
 /** In place of a context's name: the store of the configuration file. */
 export const direct = 'direct';

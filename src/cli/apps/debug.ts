@@ -8,7 +8,6 @@ import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#api/debug-protocol.ts';
 import type { PlacedInstance } from '#ops/core/agents.ts';
 import { withDebugChannel } from '#ops/apps/debug.ts';
-import { type Action, onService } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 
@@ -21,18 +20,16 @@ export interface Streams {
   setRaw?: (isRaw: boolean) => void;
 }
 
-export function addDebugCommand(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
+export function addDebugCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   program
     .command('debug <instance> [command...]')
     .description('open a shell beside a running INSTANCE, or run COMMAND there: debug web-0-3ad1f0 -- ls /proc/1/root')
     .showHelpAfterError('(if COMMAND has options, write -- before it: photoncloud-ctl debug INSTANCE -- ls -l)')
     .option('--image <image>', "image of the container beside the app's; default: docker.debug_image of the agent")
-    .action(
-      onService(action)(async (context, subject, command, { image }) => {
-        const request = { ...(command.length > 0 && { command }), ...(image !== undefined && { image }) };
-        return attach(context, await context.ops.findDebugInstance({ subject }), { ...request, ...terminalOf(streams, env) }, streams);
-      }),
-    );
+    .runOnService(async (context, subject, command, { image }) => {
+      const request = { ...(command.length > 0 && { command }), ...(image !== undefined && { image }) };
+      return attach(context, await context.ops.findDebugInstance({ subject }), { ...request, ...terminalOf(streams, env) }, streams);
+    });
 }
 
 /** Requests a terminal if input and output are one. */

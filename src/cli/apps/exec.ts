@@ -1,26 +1,24 @@
 // exec SERVICE COMMAND…: runs a command in the container of an app, as `docker compose exec` does.
 import { Readable } from 'node:stream';
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
-import { type Action, onService, positiveNumber } from '#cli/core/command.ts';
+import { positiveNumber } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { attach, type Streams, terminalOf } from './debug.ts';
 
-export function addExecCommand(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
+export function addExecCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const command = program
     .command('exec <service> <command...>')
     .description('run COMMAND in the container of SERVICE or INSTANCE; the exit code is that of COMMAND');
   commandOptions(command, env)
     .option('-d, --detach', 'start the command, and do not wait for it', false)
     .option('--index <number>', 'use this replica, from 1; default: the first', positiveNumber)
-    .action(
-      onService(action)(async (context, subject, words, { detach, env: variables = [], index, tty, user, workdir }) => {
-        const [instance] = await context.ops.findRunningInstances({ subject, index });
-        const exec = { env: variables, ...(user !== undefined && { user }), ...(workdir !== undefined && { workdir }), detach };
-        const request = { command: words, exec, ...(tty && !detach && terminalOf(streams, env)) };
-        const { stderr, stdout } = streams;
-        return attach(context, instance, request, detach ? { stdin: Readable.from([]), stdout, stderr } : streams);
-      }),
-    );
+    .runOnService(async (context, subject, words, { detach, env: variables = [], index, tty, user, workdir }) => {
+      const [instance] = await context.ops.findRunningInstances({ subject, index });
+      const exec = { env: variables, ...(user !== undefined && { user }), ...(workdir !== undefined && { workdir }), detach };
+      const request = { command: words, exec, ...(tty && !detach && terminalOf(streams, env)) };
+      const { stderr, stdout } = streams;
+      return attach(context, instance, request, detach ? { stdin: Readable.from([]), stdout, stderr } : streams);
+    });
 }
 
 /** Adds the options that `exec` and `run` share. As with Docker Compose, `-i` and `-t` change nothing. */

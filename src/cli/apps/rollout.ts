@@ -5,7 +5,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import type { Changed } from '#ops/store/change.ts';
 import type { Undone } from '#ops/apps/rollouts.ts';
 import { type Target, targetOf } from '#plan/apps/rollouts/progress.ts';
-import { type Action, idArgument, onService, waitFlag } from '#cli/core/command.ts';
+import { idArgument, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, withConsent } from '#cli/output/host-access.ts';
 import { describeDifference } from '#ops/store/differences.ts';
@@ -16,45 +16,36 @@ import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 
-export function addRolloutCommands(program: Command, anyAction: Action): void {
-  const action = onService(anyAction);
+export function addRolloutCommands(program: Command): void {
   const rollout = program.command('rollout').description('show and control rollouts');
   const command = (name: string, description: string) =>
     rollout.command(name).description(description).addArgument(idArgument('service', '<service>'));
   command('status', 'show the progress of a rollout; exit code 1 if it failed')
     .addOption(waitFlag())
-    .action(action((context, service, { wait }) => status(context, service, wait)));
-  command('history', 'list the revisions of a service, newest first').action(action((context, service) => history(context, service)));
-  command('pause', 'pause a rollout').action(
-    action(async (context, service) =>
-      finish(context, await context.ops.pauseRollout({ service }), { done: 'paused', already: 'is paused already' }),
-    ),
+    .runOnService((context, service, { wait }) => status(context, service, wait));
+  command('history', 'list the revisions of a service, newest first').runOnService((context, service) => history(context, service));
+  command('pause', 'pause a rollout').runOnService(async (context, service) =>
+    finish(context, await context.ops.pauseRollout({ service }), { done: 'paused', already: 'is paused already' }),
   );
   command('resume', 'resume a paused rollout')
     .addOption(waitFlag())
-    .action(
-      action(async (context, service, { wait }) =>
-        finish(context, await context.ops.resumeRollout({ service }), { done: 'resumed', already: 'is not paused' }, wait),
-      ),
+    .runOnService(async (context, service, { wait }) =>
+      finish(context, await context.ops.resumeRollout({ service }), { done: 'resumed', already: 'is not paused' }, wait),
     );
   command('promote', 'replace all instances with the revision of the canaries')
     .addOption(waitFlag())
-    .action(
-      action(async (context, service, { wait }) =>
-        finish(context, await context.ops.promoteRollout({ service }), { done: 'promoted', already: 'is promoted already' }, wait),
-      ),
+    .runOnService(async (context, service, { wait }) =>
+      finish(context, await context.ops.promoteRollout({ service }), { done: 'promoted', already: 'is promoted already' }, wait),
     );
   command('undo', 'return to the previous revision')
     .option('--to-revision <revision>', 'return to this revision instead: a number or id from rollout history')
     .addOption(allowFlag())
     .addOption(waitFlag())
-    .action(action((context, service, { toRevision, wait, ...flags }) => undo(context, service, flags, toRevision, wait)));
+    .runOnService((context, service, { toRevision, wait, ...flags }) => undo(context, service, flags, toRevision, wait));
   command('restart', 'replace all instances without changing the service')
     .addOption(waitFlag())
-    .action(
-      action(async (context, service, { wait }) =>
-        finish(context, await context.ops.restartService({ service }), { done: 'restarting', already: 'was restarted meanwhile' }, wait),
-      ),
+    .runOnService(async (context, service, { wait }) =>
+      finish(context, await context.ops.restartService({ service }), { done: 'restarting', already: 'was restarted meanwhile' }, wait),
     );
 }
 

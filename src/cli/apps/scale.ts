@@ -1,24 +1,22 @@
 // scale SERVICE=REPLICAS…: changes the number of instances of services.
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import { idOf } from '#ops/store/kinds.ts';
-import { type Action, waitFlag } from '#cli/core/command.ts';
+import { waitFlag } from '#cli/core/command.ts';
 import { finishChanges } from './rollout.ts';
 
-export function addScaleCommand(program: Command, action: Action): void {
+export function addScaleCommand(program: Command): void {
   program
     .command('scale')
     .description('change the number of instances: scale web=3')
     .argument('<replicas...>', 'SERVICE=NUMBER', addRequest)
     .addOption(waitFlag())
-    .action(
-      action(async (context, requests, { wait }) => {
-        const named = requests.map(async ([name, count]) => [await context.ops.completeName({ name }), count] as const);
-        const replicas = Object.fromEntries(await Promise.all(named));
-        const results = await context.ops.scaleServices({ replicas });
-        for (const { id, note } of results) if (note) context.terminal.err(`service/${id}: ${note}\n`);
-        return finishChanges(context, results, ({ changed, id }) => `${changed ? 'scaled to' : 'is already at'} ${replicas[id]}`, wait);
-      }),
-    );
+    .run(async (context, requests, { wait }) => {
+      const named = requests.map(async ([name, count]) => [await context.ops.completeName({ name }), count] as const);
+      const replicas = Object.fromEntries(await Promise.all(named));
+      const results = await context.ops.scaleServices({ replicas });
+      for (const { id, note } of results) if (note) context.terminal.err(`service/${id}: ${note}\n`);
+      return finishChanges(context, results, ({ changed, id }) => `${changed ? 'scaled to' : 'is already at'} ${replicas[id]}`, wait);
+    });
 }
 
 function addRequest(text: string, before: [string, number][] | undefined): [string, number][] {

@@ -4,7 +4,6 @@ import { changingFilesNote, contentWords } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
@@ -15,43 +14,41 @@ import { showWait } from '#cli/output/wait.ts';
 import { addRestoreCommand } from './restore.ts';
 import { addTargetCommands } from './target.ts';
 
-export function addBackupCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('backup').description('back up, verify and restore the volumes of services');
-  addTargetCommands(group, action, stdin);
+  addTargetCommands(group, stdin);
   group
     .command('run <service>')
     .description('back up SERVICE or SERVICE/SLOT now, and wait for the result')
-    .action(action((context, slots) => run(context, { slots })));
+    .run((context, slots) => run(context, { slots }));
   group
     .command('verify <service> [id]')
     .description('restore a backup to a scratch volume and check it; by default the newest one')
-    .action(action((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' })));
-  addRestoreCommand(group, action);
+    .run((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' }));
+  addRestoreCommand(group);
   group
     .command('include <name>')
     .description('back up a bind mount or an excluded volume, or all those of a service')
-    .action(action((context, name) => include(context, name, true)));
+    .run((context, name) => include(context, name, true));
   group
     .command('exclude <name>')
     .description('acknowledge that a volume or bind mount, or all those of a service, need no backup')
-    .action(action((context, name) => include(context, name, false)));
+    .run((context, name) => include(context, name, false));
   group
     .command('list [service]')
     .description('list the slots that have backups, or the backups of one service')
-    .action(action((context, slots) => list(context, slots)));
+    .run((context, slots) => list(context, slots));
   group
     .command('access <service>')
     .description('print the repository of SERVICE/SLOT and its password, as variables for restic')
     .option('--target <name>', 'in this target; by default that of the newest backup')
-    .action(
-      action(async (context, slots, { target }) => {
-        printText(
-          context,
-          await context.ops.readBackupAccess({ slots, target }),
-          ({ password, repository }) => `RESTIC_REPOSITORY=${repository}\nRESTIC_PASSWORD=${password}\n`,
-        );
-      }),
-    );
+    .run(async (context, slots, { target }) => {
+      printText(
+        context,
+        await context.ops.readBackupAccess({ slots, target }),
+        ({ password, repository }) => `RESTIC_REPOSITORY=${repository}\nRESTIC_PASSWORD=${password}\n`,
+      );
+    });
 }
 
 async function run(context: Context, input: BackupRun): Promise<number> {

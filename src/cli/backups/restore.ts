@@ -3,13 +3,12 @@ import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { RestoreRevisionInput } from '#ops/moves/restore.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, withConsent } from '#cli/output/host-access.ts';
 import { printResult, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
-export function addRestoreCommand(group: Command, action: Action): void {
+export function addRestoreCommand(group: Command): void {
   group
     .command('restore <service> [id]')
     .description('restore a backup of SERVICE or SERVICE/SLOT, by default the newest one; the data that it replaces is kept')
@@ -21,25 +20,23 @@ export function addRestoreCommand(group: Command, action: Action): void {
     .option('--to-revision <revision>', 'also return to this revision, once the data is restored')
     .addOption(allowFlag())
     .option('--detach', 'do not wait', false)
-    .action(
-      action(async (context, slots, snapshot, { as, at, detach, machineIsOff, target, to, toRevision, ...flags }) => {
-        const input = { slots, at, target, to, isMachineOff: machineIsOff };
-        if (toRevision !== undefined) {
-          if (detach || (snapshot ?? as) !== undefined)
-            throw new PhotonError('invalid_argument', '--to-revision excludes an id, --as and --detach');
-          return withRevision(context, { ...input, toRevision }, flags);
-        }
-        const started = await context.ops.restoreBackup({ ...input, snapshot, as });
-        printResult(context, started, ({ moves }) => {
-          for (const { changed, move } of moves)
-            context.terminal.out(
-              `${changed ? 'restoring' : 'already restoring'} ${move.volumes?.join(', ')} of ${slotName(move)} on ${move.to}\n`,
-            );
-        });
-        const [first] = started.moves;
-        return detach || !first ? exitCodes.done : showWait(context, context.ops.waitMove({ move: first.id }), 0);
-      }),
-    );
+    .run(async (context, slots, snapshot, { as, at, detach, machineIsOff, target, to, toRevision, ...flags }) => {
+      const input = { slots, at, target, to, isMachineOff: machineIsOff };
+      if (toRevision !== undefined) {
+        if (detach || (snapshot ?? as) !== undefined)
+          throw new PhotonError('invalid_argument', '--to-revision excludes an id, --as and --detach');
+        return withRevision(context, { ...input, toRevision }, flags);
+      }
+      const started = await context.ops.restoreBackup({ ...input, snapshot, as });
+      printResult(context, started, ({ moves }) => {
+        for (const { changed, move } of moves)
+          context.terminal.out(
+            `${changed ? 'restoring' : 'already restoring'} ${move.volumes?.join(', ')} of ${slotName(move)} on ${move.to}\n`,
+          );
+      });
+      const [first] = started.moves;
+      return detach || !first ? exitCodes.done : showWait(context, context.ops.waitMove({ move: first.id }), 0);
+    });
 }
 
 const ifNotReturned = 'Run this command again only if rollout status shows that it has not: otherwise it restores once more';

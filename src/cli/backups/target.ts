@@ -1,7 +1,7 @@
 // backup target add|list|remove: manages the places for backups. Keys never come from arguments.
 import type { Command } from '@commander-js/extra-typings';
 import { type NewStorage, storageOf } from '#plan/backups/targets.ts';
-import { type Action, idArgument, wholeNumber } from '#cli/core/command.ts';
+import { idArgument, wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
@@ -9,7 +9,7 @@ import { visible } from '#platform/terminal.ts';
 const staysOnNode =
   '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
 
-export function addTargetCommands(parent: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Array>): void {
   const group = parent.command('target').description('manage the places for backups');
   group
     .command('add')
@@ -20,30 +20,28 @@ export function addTargetCommands(parent: Command, action: Action, stdin: () => 
     .option('--host-key <key>', 'public key of the SFTP server, such as "ssh-ed25519 AAAA…"')
     .option('--min-retention <days>', 'keep the first backup of so many days, whatever a service says; 7 for a new target', wholeNumber)
     .option('--force', 'change the location of a target that has backups, after you have copied them', false)
-    .action(
-      action(async (context, name, location, { force, hostKey, minRetention, region }) => {
-        const given = { location, hostKey, region };
-        const keys = await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
-        const added = await context.ops.addBackupTarget({ name, force, minRetentionDays: minRetention, ...given, ...keys });
-        const note = storageOf(given).type === 'directory' ? staysOnNode : '';
-        if (added.excluded.length > 0)
-          context.terminal.err(
-            `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,
-          );
-        const next = 'Volumes are backed up daily unless they opt out. To test it: photoncloud-ctl backup run SERVICE';
-        printText(context, added, () => `backup-target/${added.name} saved, but not tested. ${next}${note}\n`);
-      }),
-    );
+    .run(async (context, name, location, { force, hostKey, minRetention, region }) => {
+      const given = { location, hostKey, region };
+      const keys = await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
+      const added = await context.ops.addBackupTarget({ name, force, minRetentionDays: minRetention, ...given, ...keys });
+      const note = storageOf(given).type === 'directory' ? staysOnNode : '';
+      if (added.excluded.length > 0)
+        context.terminal.err(
+          `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,
+        );
+      const next = 'Volumes are backed up daily unless they opt out. To test it: photoncloud-ctl backup run SERVICE';
+      printText(context, added, () => `backup-target/${added.name} saved, but not tested. ${next}${note}\n`);
+    });
   group
     .command('list')
     .description('list the targets, without their keys')
-    .action(action((context) => list(context)));
+    .run((context) => list(context));
   group
     .command('remove')
     .description('remove a target and its keys; its files stay')
     .addArgument(idArgument('backup-target', '<name>'))
     .option('--force', 'also if it has backups, or services use it', false)
-    .action(action((context, name, { force }) => remove(context, name, force)));
+    .run((context, name, { force }) => remove(context, name, force));
 }
 
 /** Asks for the keys of a target, or takes them from `input`. Throws `invalid_argument` for a wrong location. */

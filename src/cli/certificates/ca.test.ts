@@ -48,7 +48,7 @@ async function bed() {
 test('cert init creates the CA once, saves the root key where requested, and records the CA and the operator', async () => {
   const { context, dir, caDir, record, acts, printed } = await bed();
   const rootOut = join(dir, 'root.key');
-  assert.equal(await initCa(context, { caDir, rootOut, passphrase: 'correct horse' }), 0);
+  await initCa(context, { caDir, rootOut, passphrase: 'correct horse' });
   const signing = signingCa(await record());
   const [caId = ''] = await listGenerations(caDir);
   assert.equal(signing?.ca_id, caId);

@@ -2,7 +2,6 @@
 import { type Command, Option } from '@commander-js/extra-typings';
 import { parseDuration } from '#model/core/duration.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { finishRotation, initCa, rotateCa, showRotation } from './ca.ts';
 import { caOptions, readCaOptions } from './ca-options.ts';
@@ -16,17 +15,17 @@ function withinMs(text: string): number {
 }
 
 /** Adds `cert` and its commands. */
-export function addCertCommands(program: Command, action: Action, env: Environment): void {
+export function addCertCommands(program: Command, env: Environment): void {
   const cert = program.command('cert').description('manage certificates and the CA');
   cert
     .command('list [holder]')
     .description('list certificates and CAs, with holder and expiry')
     .option('--expiring <duration>', 'only certificates that expire within this time, such as 30d', withinMs)
-    .action(action((context, name, { expiring }) => list(context, { name, expiringMs: expiring })));
+    .run((context, name, { expiring }) => list(context, { name, expiringMs: expiring }));
   cert
     .command('show <certificate>')
     .description('show all details of certificates, previous ones included: service/NAME, node/ID, or a fingerprint')
-    .action(action((context, name) => show(context, name)));
+    .run((context, name) => show(context, name));
   cert
     .command('revoke [holder]')
     .description('revoke certificates; their owners get new ones')
@@ -34,31 +33,29 @@ export function addCertCommands(program: Command, action: Action, env: Environme
     .addOption(new Option('--fingerprint <sha256>', 'only this certificate').conflicts('node'))
     .requiredOption('--reason <text>', 'reason for the revocation')
     .option('--no-reissue', 'issue no new certificates to their owners')
-    .action(action((context, holder, options) => revoke(context, { holder, ...options })));
+    .run((context, holder, options) => revoke(context, { holder, ...options }));
   cert
     .command('renew <holder>')
     .description('replace certificates, and revoke the old ones ten minutes later; undoes --no-reissue for services')
     .option('--node <node>', 'only on this node')
-    .action(action((context, holder, { node }) => renew(context, { holder, node })));
+    .run((context, holder, { node }) => renew(context, { holder, node }));
   cert
     .command('root')
     .description('print the root certificate that clients of the API and the dashboard must trust')
-    .action(action((context) => root(context)));
+    .run((context) => root(context));
   cert
     .command('verify <file>')
     .description('check a PEM certificate with its chain as a peer would; exit code 1 if it is refused')
     .option('--roots <file>', 'roots to trust instead of those of the cluster')
-    .action(action((context, file, { roots }) => verify(context, file, roots)));
-  caOptions(cert.command('init').description('create the CA of a cluster that has none')).action(
-    action.direct(async (context, options) => initCa(context, await readCaOptions(options, env))),
+    .run((context, file, { roots }) => verify(context, file, roots));
+  caOptions(cert.command('init').description('create the CA of a cluster that has none')).runDirect(async (context, options) =>
+    initCa(context, await readCaOptions(options, env)),
   );
   caOptions(cert.command('rotate-ca').description('replace the CA without interrupting calls'))
     .addOption(new Option('--status', 'only show the progress, and what the rotation waits for').conflicts('finish'))
     .option('--finish', 'start the next step without waiting for lost nodes')
-    .action(
-      action(async (context, options) => {
-        if (options.status) return showRotation(context);
-        return options.finish ? finishRotation(context) : rotateCa(context, await readCaOptions(options, env));
-      }),
-    );
+    .run(async (context, options) => {
+      if (options.status) return showRotation(context);
+      return options.finish ? finishRotation(context) : rotateCa(context, await readCaOptions(options, env));
+    });
 }

@@ -1,5 +1,5 @@
 // Shared parts of the command line definitions.
-import { Argument, InvalidArgumentError, Option } from '@commander-js/extra-typings';
+import { Argument, Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
 import type { ClusterSection } from '#platform/config.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import type { Context, DirectContext, StoreContext } from './context.ts';
@@ -8,34 +8,58 @@ import { idOf } from '#ops/store/kinds.ts';
 
 const defaultWait = '5m';
 
-/**
- * Turns a function into an action for commander: opens the store, calls the function with the typed arguments and options of its command,
- * and closes the store. The function returns the exit code, or nothing for 0. `storeOf`: the store to use if the operator names none.
- */
-export type ActionWith<C> = <A extends unknown[]>(
-  run: (context: C, ...given: A) => Promise<number | void>,
-  storeOf?: (...given: A) => Promise<ClusterSection | undefined>,
-) => (...given: A) => Promise<void>;
+/** Gets the typed arguments and options of its command, and returns the exit code, or nothing for 0. */
+type Run<C, A extends unknown[]> = (context: C, ...given: A) => Promise<number | void>;
 
-/** For a command that needs the store itself, and so does not work through the API. */
-export type DirectAction = ActionWith<DirectContext>;
+/** Returns the store to use if the operator names none. */
+type StoreOf<A extends unknown[]> = (...given: A) => Promise<ClusterSection | undefined>;
 
-export type Action = ActionWith<Context> & { direct: DirectAction };
+/** Turns a function into an action for commander, which opens its context, calls it, and closes the context. */
+export type Runner<C> = <A extends unknown[]>(run: Run<C, A>, storeOf?: StoreOf<A>) => (...given: A) => Promise<void>;
 
-/** As `Action`, for a command that works on the whole store instead of one cluster. */
-export type StoreAction = <A extends unknown[]>(
-  run: (context: StoreContext, ...given: A) => Promise<number | void>,
-) => (...given: A) => Promise<void>;
+export interface Runners {
+  anywhere: Runner<Context>;
+  direct: Runner<DirectContext>;
+  onStore: Runner<StoreContext>;
+  /** Gets the exit code of a command that has no context. */
+  ran: (code: number) => void;
+}
+
+declare module '@commander-js/extra-typings' {
+  /** Each of these methods sets the action of a command that `createCommand` has made, or of one below it. */
+  interface Command<Args, Opts> {
+    /** For a command that works through the API too. */
+    run(run: Run<Context, [...Args, Opts, this]>, storeOf?: StoreOf<[...Args, Opts, this]>): this;
+    /** As `run`, for a command whose first argument is a service: completes a short name. */
+    runOnService(run: Run<Context, [...Args, Opts, this]>): this;
+    /** For a command that needs the store itself, and so does not work through the API. */
+    runDirect(run: Run<DirectContext, [...Args, Opts, this]>, storeOf?: StoreOf<[...Args, Opts, this]>): this;
+    /** For a command that works on the whole store instead of one cluster. */
+    runOnStore(run: Run<StoreContext, [...Args, Opts, this]>): this;
+    /** For a command that opens no context. */
+    runAlone(run: (...given: [...Args, Opts, this]) => Promise<number>): this;
+  }
+}
+
+/** Creates a command that runs its action, and those of its subcommands, with these runners. */
+export function createCommand(name: string | undefined, runners: Runners): Command {
+  const command = new Command(name);
+  command.createCommand = (subcommand) => createCommand(subcommand, runners);
+  command.run = (run, storeOf) => command.action(runners.anywhere(run, storeOf));
+  command.runOnService = (run) => command.run(withFullName(run as Run<Context, unknown[]>));
+  command.runDirect = (run, storeOf) => command.action(runners.direct(run, storeOf));
+  command.runOnStore = (run) => command.action(runners.onStore(run));
+  command.runAlone = (run) => command.action(async (...given) => runners.ran(await run(...given)));
+  return command;
+}
+
+function withFullName(run: Run<Context, unknown[]>): Run<Context, unknown[]> {
+  return async (context, name, ...given) => run(context, await context.ops.completeName({ name: name as string }), ...given);
+}
 
 /** Returns an argument with the id of one record, such as `web` or `service/web`. */
 export function idArgument<Usage extends string>(kind: Kind, usage: Usage) {
   return new Argument(usage).argParser((text) => idOf(kind, text));
-}
-
-/** Wraps `action` for a command whose first argument is a service, to complete a short name. */
-export function onService(action: Action) {
-  return <A extends unknown[]>(run: (context: Context, service: string, ...given: A) => Promise<number | void>) =>
-    action(async (context, name: string, ...given: A) => run(context, await context.ops.completeName({ name }), ...given));
 }
 
 /** Returns the option `--wait [timeout]`; its value is in milliseconds. */

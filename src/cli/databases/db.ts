@@ -6,7 +6,7 @@ import { forEverMs } from '#ops/jobs/runs.ts';
 import { followWait } from '#cli/output/wait.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import { parseImage } from '#plan/databases/engines.ts';
-import { type Action, onService, positiveNumber, waitFlag } from '#cli/core/command.ts';
+import { positiveNumber, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Environment } from '#cli/core/options.ts';
@@ -18,7 +18,7 @@ import { finishWrite } from '#cli/records/apply.ts';
 import { attach, type Streams, terminalOf } from '#cli/apps/debug.ts';
 import type { RequestedChange } from '#ops/databases/change.ts';
 
-export function addDatabaseCommands(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
+export function addDatabaseCommands(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const db = program.command('db').description('run database servers, on which apps get databases of their own');
   db.command('create <image> <name>')
     .description(
@@ -29,107 +29,88 @@ export function addDatabaseCommands(program: Command, action: Action, { env, str
     .option('--memory <MiB>', 'its memory', positiveNumber, 1024)
     .option('--volume <name>', 'the volume of its data; default: NAME-data')
     .addOption(waitFlag())
-    .action(
-      action(async (context, image, name, { cpu, memory, stack, volume, wait }) => {
-        const resources = { cpu_millicores: cpu, memory_bytes: memory * 1024 * 1024 };
-        const written = await context.ops.createDatabaseServer({ image, name, stack, resources, volume });
-        printWritten(context, written);
-        return finishWrite(context, written, wait);
-      }),
-    );
+    .run(async (context, image, name, { cpu, memory, stack, volume, wait }) => {
+      const resources = { cpu_millicores: cpu, memory_bytes: memory * 1024 * 1024 };
+      const written = await context.ops.createDatabaseServer({ image, name, stack, resources, volume });
+      printWritten(context, written);
+      return finishWrite(context, written, wait);
+    });
   db.command('list')
     .description('list the servers, their databases, and the services that use them')
-    .action(
-      action(async (context) => {
-        printResult(context, await context.ops.listDatabases(), (servers) => {
-          context.terminal.out(tableOf(servers, context.terminal.colour));
-          for (const { allowed_stacks: stacks, server } of servers)
-            if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
-          for (const { problem, server } of servers) if (problem !== undefined) context.terminal.out(`${server}: ${visible(problem)}\n`);
-        });
-      }),
-    );
+    .run(async (context) => {
+      printResult(context, await context.ops.listDatabases(), (servers) => {
+        context.terminal.out(tableOf(servers, context.terminal.colour));
+        for (const { allowed_stacks: stacks, server } of servers)
+          if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
+        for (const { problem, server } of servers) if (problem !== undefined) context.terminal.out(`${server}: ${visible(problem)}\n`);
+      });
+    });
   db.command('shell <server> [arguments...]')
     .description("run the server's client as its administrator: db shell main -- -c 'SELECT 1'")
     .option('-d, --database <database>', 'open this database, as db list names it')
-    .action(
-      onService(action)(async (context, name, words, { database }) => {
-        const server = (await context.ops.listDatabases()).find((one) => one.server === name);
-        const engine = server && parseImage(server.image)?.engine;
-        if (!engine || (database !== undefined && !server.databases.some((one) => one.database === database)))
-          throw new PhotonError('not_found', engine ? `${name} has no database ${database}` : `there is no database server ${name}`, {
-            next: 'To list them: photoncloud-ctl db list',
-          });
-        const [instance] = await context.ops.findRunningInstances({ subject: name });
-        const exec = { env: [`DATABASE=${database ?? ''}`], detach: false };
-        return attach(
-          context,
-          instance,
-          { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) },
-          streams,
-        );
-      }),
-    );
-  addChanges(db, action);
+    .runOnService(async (context, name, words, { database }) => {
+      const server = (await context.ops.listDatabases()).find((one) => one.server === name);
+      const engine = server && parseImage(server.image)?.engine;
+      if (!engine || (database !== undefined && !server.databases.some((one) => one.database === database)))
+        throw new PhotonError('not_found', engine ? `${name} has no database ${database}` : `there is no database server ${name}`, {
+          next: 'To list them: photoncloud-ctl db list',
+        });
+      const [instance] = await context.ops.findRunningInstances({ subject: name });
+      const exec = { env: [`DATABASE=${database ?? ''}`], detach: false };
+      return attach(context, instance, { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) }, streams);
+    });
+  addChanges(db);
 }
 
-function addChanges(db: Command, action: Action): void {
+function addChanges(db: Command): void {
   for (const [verb, allow, description] of [
     ['allow', true, 'let the deployers and pipelines of STACK create databases on SERVER'],
     ['disallow', false, 'keep STACK from creating further databases on SERVER'],
   ] as const)
     db.command(`${verb} <server> <stack>`)
       .description(description)
-      .action(
-        onService(action)(async (context, server, stack) => {
-          const result = await context.ops.allowDatabases({ server, stack, allow });
-          const may = allow ? 'may create databases' : 'may create no further databases';
-          printText(context, result, () => `the stack ${stack} ${may} on ${server}\n`);
-        }),
-      );
+      .runOnService(async (context, server, stack) => {
+        const result = await context.ops.allowDatabases({ server, stack, allow });
+        const may = allow ? 'may create databases' : 'may create no further databases';
+        printText(context, result, () => `the stack ${stack} ${may} on ${server}\n`);
+      });
   db.command('rotate <server>')
     .description('give the databases of SERVER new passwords, and restart their apps')
     .option('-d, --database <database>', 'only this database, as db list names it')
     .addOption(allowFlag())
-    .action(
-      onService(action)(async (context, server, { allowHostAccess, database }) => {
-        const started = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
-          context.ops.startDatabaseRotation({ server, database, ...consent }),
-        );
-        const { code } = await showChange(context, server, started);
-        if (code !== exitCodes.done) return code;
-        const rotated = started.databases;
-        printText(context, rotated, () => rotated.map((name) => `${name} has a new password\n`).join(''));
-        return exitCodes.done;
-      }),
-    );
+    .runOnService(async (context, server, { allowHostAccess, database }) => {
+      const started = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+        context.ops.startDatabaseRotation({ server, database, ...consent }),
+      );
+      const { code } = await showChange(context, server, started);
+      if (code !== exitCodes.done) return code;
+      const rotated = started.databases;
+      printText(context, rotated, () => rotated.map((name) => `${name} has a new password\n`).join(''));
+      return exitCodes.done;
+    });
   db.command('upgrade <server> <image>')
     .description('stop SERVER, dump its data, load it into a new volume with IMAGE, and keep the previous volume')
-    .action(
-      onService(action)(async (context, server, image) => {
-        const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image });
-        if (id !== undefined) progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
-        const { change, code = exitCodes.done } = id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
-        if (code !== exitCodes.done) return code;
-        const volume = change?.upgrade?.previous_volume;
-        const kept = volume === undefined ? ' already' : `; the volume ${volume} keeps its previous data`;
-        printText(
-          context,
-          { server, image: started.image, previous_volume: volume },
-          () => `${server} runs ${started.image}${visible(kept)}\n`,
-        );
-        return exitCodes.done;
-      }),
-    );
+    .runOnService(async (context, server, image) => {
+      const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image });
+      if (id !== undefined) progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
+      const { change, code = exitCodes.done } = id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
+      if (code !== exitCodes.done) return code;
+      const volume = change?.upgrade?.previous_volume;
+      const kept = volume === undefined ? ' already' : `; the volume ${volume} keeps its previous data`;
+      printText(
+        context,
+        { server, image: started.image, previous_volume: volume },
+        () => `${server} runs ${started.image}${visible(kept)}\n`,
+      );
+      return exitCodes.done;
+    });
   db.command('cancel <server>')
     .description('cancel the upgrade or the rotation of SERVER, or acknowledge its failure')
-    .action(
-      onService(action)(async (context, server) => {
-        printText(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
-          changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n',
-        );
-      }),
-    );
+    .runOnService(async (context, server) => {
+      printText(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
+        changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n',
+      );
+    });
 }
 
 /** Shows a change until its end, and returns the exit code and its last record. */

@@ -9,6 +9,7 @@ import { listeningPorts } from '#platform/system/procfs.ts';
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { parseJson } from '#model/core/json.ts';
+import type { PortRange } from '#plan/placement/ports.ts';
 
 export const host = '127.0.0.1';
 
@@ -24,12 +25,8 @@ interface ProgramPorts {
 }
 const usualPorts: ProgramPorts = { store: 2379, api: 8443, controllerHealth: 8442, agentHealth: 9101, routes: 8080, caddyAdmin: 2019 };
 
-interface Range {
-  from: number;
-  to: number;
-}
 export interface Ports extends ProgramPorts {
-  services: Range;
+  services: PortRange;
 }
 
 /** Ports of one cluster. The default port range of nodes limits how many clusters can run at the same time. */
@@ -55,7 +52,7 @@ export async function reservePorts(dir: string): Promise<{ ports: Ports; release
 }
 
 /** Reserves a block of ports by listening at its first port, which serves as a lock while the cluster runs. */
-async function reserveBlock(before: Range | undefined): Promise<{ first: number; holder: Server }> {
+async function reserveBlock(before: PortRange | undefined): Promise<{ first: number; holder: Server }> {
   const { from: lowest, to: highest } = portRangeOf({});
   const used = listeningPorts();
   // Prefers the block of the previous run, then the one with the fewest ports in use.

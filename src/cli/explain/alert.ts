@@ -1,11 +1,11 @@
 // alert add|list|test|delete: manages the channels that get alerts.
 import { type Command, Option } from '@commander-js/extra-typings';
-import { type Action, collect, durationFlag, idArgument } from '#cli/core/command.ts';
+import { collect, durationFlag, idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { follow, printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
-export function addAlertCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('alert').description('send problems to a webhook or by e-mail');
   group
     .command('add <name>')
@@ -16,27 +16,23 @@ export function addAlertCommands(program: Command, action: Action, stdin: () => 
     .option('--from <address>', 'sender of e-mails')
     .option('--to <address>', 'recipient of e-mails; repeat it for more', collect)
     .addOption(durationFlag('--delay <time>', 'how long a problem must last, and be absent until it is over', '1m'))
-    .action(
-      action(async (context, name, { delay, format, from, to }) => {
-        const url = (await context.terminal.ask?.('URL: ', true)) ?? new TextDecoder().decode(await stdin()).trim();
-        const added = await context.ops.addAlertChannel({ name, format, url, from, to, delayS: Math.ceil(delay / 1000) });
-        return done(context, added, `saved. To try it: photoncloud-ctl alert test ${name}`);
-      }),
-    );
+    .run(async (context, name, { delay, format, from, to }) => {
+      const url = (await context.terminal.ask?.('URL: ', true)) ?? new TextDecoder().decode(await stdin()).trim();
+      const added = await context.ops.addAlertChannel({ name, format, url, from, to, delayS: Math.ceil(delay / 1000) });
+      return done(context, added, `saved. To try it: photoncloud-ctl alert test ${name}`);
+    });
   group
     .command('list')
     .description('list the channels, without their URLs')
-    .action(action((context) => list(context)));
+    .run((context) => list(context));
   const command = (name: string, description: string) =>
     group.command(name).description(description).addArgument(idArgument('alert-channel', '<name>'));
-  command('test', 'let the leading controller send a test').action(
-    action(async (context, name) => {
-      const tested = await follow(context.ops.testAlertChannel({ name }), ({ message }) => context.terminal.err(`${visible(message)}\n`));
-      return done(context, tested, 'accepted the test');
-    }),
-  );
-  command('delete', 'delete a channel and its URL').action(
-    action(async (context, name) => done(context, await context.ops.deleteAlertChannel({ name }), 'deleted')),
+  command('test', 'let the leading controller send a test').run(async (context, name) => {
+    const tested = await follow(context.ops.testAlertChannel({ name }), ({ message }) => context.terminal.err(`${visible(message)}\n`));
+    return done(context, tested, 'accepted the test');
+  });
+  command('delete', 'delete a channel and its URL').run(async (context, name) =>
+    done(context, await context.ops.deleteAlertChannel({ name }), 'deleted'),
   );
 }
 

@@ -6,7 +6,7 @@ import type { Description } from '#ops/explain/describe.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { nameOf } from '#ops/store/kinds.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
-import { type Action, splitKind } from '#cli/core/command.ts';
+import { splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, readyCell, statusText } from '#cli/output/columns.ts';
 import { printResult, renderData } from '#cli/output/result.ts';
@@ -14,11 +14,11 @@ import { paint, visible } from '#platform/terminal.ts';
 import { renderRecords, viewOf } from '#cli/output/view.ts';
 
 /** Adds `describe`. */
-export function addDescribeCommand(program: Command, action: Action): void {
+export function addDescribeCommand(program: Command): void {
   program
     .command('describe <kind> [ids...]')
     .description('print records with their status, events and related records')
-    .action(action((context, kind, ids) => describe(context, splitKind(kind, ids))));
+    .run((context, kind, ids) => describe(context, splitKind(kind, ids)));
 }
 
 async function describe(context: Context, selection: Selection): Promise<void> {

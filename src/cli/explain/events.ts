@@ -1,7 +1,6 @@
 // events [-f] [--for KIND/ID]: prints events, newest last; with -f also new ones until interrupted.
 import type { Command } from '@commander-js/extra-typings';
 import type { EventDocument } from '#ops/explain/events.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type TableRecord, recordTable } from '#cli/output/columns.ts';
 import { follow, printEvent, printResult } from '#cli/output/result.ts';
@@ -9,7 +8,7 @@ import { growingTable, printRecords, viewOf } from '#cli/output/view.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
 /** Adds `events`. */
-export function addEventsCommand(program: Command, action: Action): void {
+export function addEventsCommand(program: Command): void {
   program
     .command('events')
     .description('print recent events, newest last')
@@ -18,7 +17,7 @@ export function addEventsCommand(program: Command, action: Action): void {
       '--for <subject>',
       'print only events of: web, service/web (with its instances), node/node-1, instance/web-0-k3f9x2, job-run/backup/nightly',
     )
-    .action(action((context, options) => (options.follow ? printNew : printRecent)(context, options.for)));
+    .run((context, options) => (options.follow ? printNew : printRecent)(context, options.for));
 }
 
 function tableRecord(record: EventDocument): TableRecord {

@@ -7,7 +7,6 @@ import type { Kind } from '#model/core/kinds.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { ClusterStatus } from '#plan/explain/status/status.ts';
 import { version } from '#platform/version.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#platform/terminal.ts';
@@ -15,11 +14,11 @@ import { renderRecords } from '#cli/output/view.ts';
 import { problemText } from './problems.ts';
 
 /** Adds `status`. */
-export function addStatusCommand(program: Command, action: Action): void {
+export function addStatusCommand(program: Command): void {
   program
     .command('status')
     .description('show nodes, services and problems')
-    .action(action((context) => status(context)));
+    .run((context) => status(context));
 }
 
 async function status(context: Context): Promise<number> {

@@ -6,7 +6,6 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { hasFailed } from '#plan/logs/subjects.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import type { Explanation, Obstacle } from '#plan/explain/why/parts.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { readCanaryCalls } from '#cli/output/canary.ts';
 import { ageOf } from '#cli/output/columns.ts';
@@ -15,11 +14,11 @@ import { paint, visible } from '#platform/terminal.ts';
 import { printLastOutput } from '#cli/logs/last-output.ts';
 
 /** Adds `why`. */
-export function addWhyCommand(program: Command, action: Action): void {
+export function addWhyCommand(program: Command): void {
   program
     .command('why <subject...>')
     .description('show state, problems and next steps of SERVICE, service/ID, instance/ID, node/ID or job-run/SERVICE/RUN')
-    .action(action(async (context, words) => why(context, await context.ops.completeName({ name: words.join('/'), orNode: true }))));
+    .run(async (context, words) => why(context, await context.ops.completeName({ name: words.join('/'), orNode: true })));
 }
 
 async function why(context: Context, subject: string): Promise<void> {

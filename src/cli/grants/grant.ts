@@ -4,49 +4,51 @@ import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ListedGrant } from '#ops/grants/grants.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
-import { type Action, idArgument } from '#cli/core/command.ts';
+import { idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, confirm, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
-import { grantColumns } from '#cli/output/columns.ts';
-import { printResult } from '#cli/output/result.ts';
+import { recordTable } from '#cli/output/columns.ts';
+import { printText } from '#cli/output/result.ts';
 import type { Tone } from '#platform/terminal.ts';
-import { type Cell, renderTable } from '#cli/output/table.ts';
+import { renderTable } from '#cli/output/table.ts';
 import { exitCodeOf, printDeleted, printWritten } from '#cli/output/written.ts';
 import { idOf } from '#ops/store/kinds.ts';
+import { viewOf } from '#cli/output/view.ts';
 
 /** Adds the commands below `grant`. */
-export function addGrantCommands(program: Command, action: Action): void {
+export function addGrantCommands(program: Command): void {
   const grant = program.command('grant').description('list, add and revoke the access of services to machines');
   grant
     .command('list')
     .description('list all grants, and whether they cover their services')
-    .action(action((context) => list(context)));
+    .run((context) => list(context));
   grant
     .command('add')
     .description('show what stored services execute, and grant the access that they ask for')
     .argument('<services...>')
     .addOption(allowFlag())
     .addOption(laterFlag())
-    .action(action((context, services, flags) => add(context, services, flags)));
+    .run((context, services, flags) => add(context, services, flags));
   grant
     .command('revoke')
     .description('delete the grant of a service, and stop the instances that use it')
     .addArgument(idArgument('grant', '<grant>'))
     .option('--yes', 'revoke it without a question', false)
-    .action(action((context, service, { yes }) => revoke(context, service, yes)));
+    .run((context, service, { yes }) => revoke(context, service, yes));
 }
 
 const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad' } as const satisfies Record<ListedGrant['state'], Tone>;
 
 async function list(context: Context): Promise<void> {
-  const { clock, terminal } = context;
-  printResult(context, await context.ops.listGrants(), (grants) => {
-    const rows = grants.map((grant): Cell[] => [
-      ...grantColumns.map(({ cell }) => ({ text: cell(grant, { nowMs: clock.now() }) })),
-      { text: String(grant.instances.length) },
-      { text: grant.lacks === undefined ? grant.state : `${grant.state}: other ${grant.lacks}`, tone: toneOf[grant.state] },
+  printText(context, await context.ops.listGrants(), (grants) => {
+    const records = grants.map((record) => ({ id: record.service, valid: true, record }));
+    const { header, rows } = recordTable('grant', records, viewOf(context.clock.now()), false);
+    const longer = grants.map(({ instances, lacks, state }, at) => [
+      ...(rows[at] ?? []),
+      String(instances.length),
+      { text: lacks === undefined ? state : `${state}: other ${lacks}`, tone: toneOf[state] },
     ]);
-    terminal.out(renderTable([...grantColumns.map(({ name }) => name), 'INSTANCES', 'STATE'], rows, terminal.colour));
+    return renderTable([...header, 'INSTANCES', 'STATE'], longer, context.terminal.colour);
   });
 }
 

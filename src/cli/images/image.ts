@@ -1,37 +1,35 @@
 // image push: sends an image of this machine's Docker to nodes, without a registry.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
-import { type Action, collect } from '#cli/core/command.ts';
+import { collect } from '#cli/core/command.ts';
 import { withLocalDocker } from './local-docker.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { follow, printResult, progressContext } from '#cli/output/result.ts';
 import { printStackEvent } from '#cli/output/stack.ts';
 import { visible } from '#platform/terminal.ts';
 
-export function addImageCommands(program: Command, action: Action, env: Environment): void {
+export function addImageCommands(program: Command, env: Environment): void {
   program
     .command('image')
     .description('send images to nodes, without a registry')
     .command('push <image>')
     .description("send an image of this machine's Docker to the nodes, and print its id for run.image")
     .option('--node <node>', 'only to this node; may be given more than once', collect)
-    .action(
-      action(async (context, image, { node: nodes }) => {
-        const { terminal } = progressContext(context);
-        const results = await withLocalDocker(env, context.signal, ({ find }) =>
-          follow(context.ops.pushImage({ image, nodes }, { findImage: find }), (event) => printStackEvent(terminal, event)),
-        );
-        printResult(context, results, () => {
-          for (const { action: done, error = '', node_id: node } of results) {
-            if (done === 'unchanged') terminal.out(`${node} already has the content of ${image}\n`);
-            if (done === 'failed') terminal.err(`could not send ${image} to ${node}: ${visible(error)}\n`);
-          }
-          const arrived = results.find((one) => one.action !== 'failed');
-          if (arrived && arrived.image !== image)
-            terminal.out('Nodes know a pushed image only by the following id, which can differ from that of Docker.\n');
-          if (arrived) terminal.out(`To run it, set run.image: ${arrived.image}\n`);
-        });
-        return results.some((one) => one.action === 'failed') ? exitCodes.failed : exitCodes.done;
-      }),
-    );
+    .run(async (context, image, { node: nodes }) => {
+      const { terminal } = progressContext(context);
+      const results = await withLocalDocker(env, context.signal, ({ find }) =>
+        follow(context.ops.pushImage({ image, nodes }, { findImage: find }), (event) => printStackEvent(terminal, event)),
+      );
+      printResult(context, results, () => {
+        for (const { action: done, error = '', node_id: node } of results) {
+          if (done === 'unchanged') terminal.out(`${node} already has the content of ${image}\n`);
+          if (done === 'failed') terminal.err(`could not send ${image} to ${node}: ${visible(error)}\n`);
+        }
+        const arrived = results.find((one) => one.action !== 'failed');
+        if (arrived && arrived.image !== image)
+          terminal.out('Nodes know a pushed image only by the following id, which can differ from that of Docker.\n');
+        if (arrived) terminal.out(`To run it, set run.image: ${arrived.image}\n`);
+      });
+      return results.some((one) => one.action === 'failed') ? exitCodes.failed : exitCodes.done;
+    });
 }

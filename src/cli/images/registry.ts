@@ -1,11 +1,10 @@
 // registry login|list|logout: manages the cluster's logins for private registries.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { loginTitle } from '#ops/images/registries.ts';
-import type { Action } from '#cli/core/command.ts';
 import { printResult, printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
-export function addRegistryCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+export function addRegistryCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('registry').description('manage logins for private registries');
   group
     .command('login <host>')
@@ -14,37 +13,31 @@ export function addRegistryCommands(program: Command, action: Action, stdin: () 
     // Scripts for `docker login` have it.
     .addOption(new Option('--password-stdin').hideHelp())
     .option('--stack <stack>', 'only for the services of this stack')
-    .action(
-      action(async (context, registry, { stack, user: username }) => {
-        const { terminal } = context;
-        const typed = await terminal.ask?.(`password of ${username} at ${registry}: `, true);
-        const password = typed ?? new TextDecoder().decode(await stdin()).replace(/\r?\n$/, '');
-        const saved = await context.ops.loginRegistry({ registry, stack, username, password });
-        if (saved.unchecked !== undefined) terminal.err(`could not check the login: ${visible(saved.unchecked)}\n`);
-        const accepted = saved.unchecked === undefined ? 'accepted and ' : '';
-        printResult(context, saved, () =>
-          terminal.out(`login for ${loginTitle(saved)} ${accepted}${saved.changed ? 'saved' : 'unchanged'}\n`),
-        );
-      }),
-    );
+    .run(async (context, registry, { stack, user: username }) => {
+      const { terminal } = context;
+      const typed = await terminal.ask?.(`password of ${username} at ${registry}: `, true);
+      const password = typed ?? new TextDecoder().decode(await stdin()).replace(/\r?\n$/, '');
+      const saved = await context.ops.loginRegistry({ registry, stack, username, password });
+      if (saved.unchecked !== undefined) terminal.err(`could not check the login: ${visible(saved.unchecked)}\n`);
+      const accepted = saved.unchecked === undefined ? 'accepted and ' : '';
+      printResult(context, saved, () =>
+        terminal.out(`login for ${loginTitle(saved)} ${accepted}${saved.changed ? 'saved' : 'unchanged'}\n`),
+      );
+    });
   group
     .command('list')
     .description('list the logins, without user names and passwords')
-    .action(
-      action(async (context) => {
-        const logins = await context.ops.listLogins();
-        const header = ['REGISTRY', 'STACK', 'UPDATED', 'BY'];
-        printTable(context, logins, header, (one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by]);
-      }),
-    );
+    .run(async (context) => {
+      const logins = await context.ops.listLogins();
+      const header = ['REGISTRY', 'STACK', 'UPDATED', 'BY'];
+      printTable(context, logins, header, (one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by]);
+    });
   group
     .command('logout <host>')
     .description('delete a login')
     .option('--stack <stack>', 'the login of this stack')
-    .action(
-      action(async (context, registry, { stack }) => {
-        const deleted = await context.ops.logoutRegistry({ registry, stack });
-        printText(context, deleted, () => `login for ${loginTitle(deleted)} deleted\n`);
-      }),
-    );
+    .run(async (context, registry, { stack }) => {
+      const deleted = await context.ops.logoutRegistry({ registry, stack });
+      printText(context, deleted, () => `login for ${loginTitle(deleted)} deleted\n`);
+    });
 }

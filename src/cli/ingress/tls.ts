@@ -1,26 +1,23 @@
 // tls list|root: shows the certificates of routes.
 import type { Command } from '@commander-js/extra-typings';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
-import type { Action } from '#cli/core/command.ts';
 import { untilOf } from '#cli/output/columns.ts';
 import { printTable, printText } from '#cli/output/result.ts';
 import type { TableRow } from '#cli/output/table.ts';
 
-export function addTlsCommands(program: Command, action: Action): void {
+export function addTlsCommands(program: Command): void {
   const tls = program.command('tls').description('show the certificates of routes');
   tls
     .command('list')
     .description('list each host on each ingress node, with the expiry of its certificate')
-    .action(
-      action(async (context) => {
-        const header = ['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'PROBLEM'];
-        printTable(context, await context.ops.listHostCertificates(), header, (row) => cellsOf(row, context.clock.now()));
-      }),
-    );
+    .run(async (context) => {
+      const header = ['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'PROBLEM'];
+      printTable(context, await context.ops.listHostCertificates(), header, (row) => cellsOf(row, context.clock.now()));
+    });
   tls
     .command('root')
     .description('print the root certificate for routes with tls: internal')
-    .action(action(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem)));
+    .run(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem));
 }
 
 function cellsOf({ expires_at: expiresAt, host, node_id: node, problems, state, tls }: HostCertificate, nowMs: number): TableRow {

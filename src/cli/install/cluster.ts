@@ -3,7 +3,6 @@ import { isIPv4 } from 'node:net';
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
-import type { Action } from '#cli/core/command.ts';
 import { addSealCommands } from '#cli/secrets/master-key.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { printResult, printText } from '#cli/output/result.ts';
@@ -13,7 +12,7 @@ import type { DirectContext } from '#cli/core/context.ts';
 
 const sshUser = ['--ssh-user <user>', 'user for SSH on nodes that `node add` did not add from here'] as const;
 
-export function addClusterCommands(program: Command, action: Action, env: Environment, stdin: () => Promise<Uint8Array>): void {
+export function addClusterCommands(program: Command, env: Environment, stdin: () => Promise<Uint8Array>): void {
   const cluster = program
     .command('cluster')
     .description('back up or seal the cluster, and reconnect its nodes after a restore or a new address');
@@ -32,58 +31,45 @@ export function addClusterCommands(program: Command, action: Action, env: Enviro
     .argument('[file]', 'default: CLUSTER-TIME.age')
     .option('--target <name>', 'also save it in this target for backups')
     .option('--passphrase-file <file>', 'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)')
-    .action(
-      action.direct(async (context, file, options) => {
-        const written = await (await import('#install/backup/backup.ts')).backUp(
-          context,
-          { file, target: options.target },
-          await placeOf(options),
-        );
-        printResult(context, written, ({ file: name, read_command: command, target }) => {
-          context.terminal.out(`wrote ${name}: the store and the keys, encrypted for the recovery key\n`);
-          if (command !== undefined)
-            context.terminal.out(`saved it in the target ${target}. To read it without the cluster: ${command} >${name}\n`);
-        });
-      }),
+    .runDirect(async (context, file, options) => {
+      const { backUp } = await import('#install/backup/backup.ts');
+      const written = await backUp(context, { file, target: options.target }, await placeOf(options));
+      printResult(context, written, ({ file: name, read_command: command, target }) => {
+        context.terminal.out(`wrote ${name}: the store and the keys, encrypted for the recovery key\n`);
+        if (command !== undefined)
+          context.terminal.out(`saved it in the target ${target}. To read it without the cluster: ${command} >${name}\n`);
+      });
+    });
+  withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').runDirect(async (context, options) => {
+    const { recoveryKeyText } = await import('#install/backup/backup-file.ts');
+    await (await import('#install/backup/backup.ts')).replaceRecoveryKey(context, await placeOf(options), (key) =>
+      printText(context, key, () => recoveryKeyText(key.recovery_key)),
     );
-  withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').action(
-    action.direct(async (context, options) => {
-      const { recoveryKeyText } = await import('#install/backup/backup-file.ts');
-      await (await import('#install/backup/backup.ts')).replaceRecoveryKey(context, await placeOf(options), (key) =>
-        printText(context, key, () => recoveryKeyText(key.recovery_key)),
-      );
-      context.terminal.err('The controllers write a backup for this key within five minutes. Earlier backups need the previous key.\n');
-    }),
-  );
-  addSealCommands(cluster, action, stdin);
-  addRestoreCommands(cluster, action, env);
+    context.terminal.err('The controllers write a backup for this key within five minutes. Earlier backups need the previous key.\n');
+  });
+  addSealCommands(cluster, stdin);
+  addRestoreCommands(cluster, env);
 }
 
-function addRestoreCommands(cluster: Command, action: Action, env: Environment): void {
+function addRestoreCommands(cluster: Command, env: Environment): void {
   cluster
     .command('reconnect')
     .description('point all nodes at the first machine over SSH, after a restore or a change of its address')
     .argument('[hosts...]', '[USER@]HOST of machines that have joined after the backup')
     .option('--ip <address>', 'new address of the first machine (default: the configured one)', ipAddress)
     .option(...sshUser)
-    .action(
-      action.direct(async (context, hosts, options) =>
-        printReconnected(
-          context,
-          await (await import('#install/recovery/reconnect-cluster.ts')).reconnect(context, hosts, { ...options, env }),
-        ),
-      ),
-    );
+    .runDirect(async (context, hosts, options) => {
+      const { reconnect } = await import('#install/recovery/reconnect-cluster.ts');
+      return printReconnected(context, await reconnect(context, hosts, { ...options, env }));
+    });
   cluster
     .command('confirm-restore')
     .description('continue with the restored state, and stop the instances that the backup does not know')
-    .action(
-      action(async (context) => {
-        const result = await context.ops.confirmRestore();
-        const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';
-        printText(context, result, () => `${text}\n`);
-      }),
-    );
+    .run(async (context) => {
+      const result = await context.ops.confirmRestore();
+      const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';
+      printText(context, result, () => `${text}\n`);
+    });
 }
 
 function ipAddress(text: string): string {

@@ -1,6 +1,5 @@
 // Command line definitions of `control-plane`. All load on demand, as they need the etcd client.
 import type { Command } from '@commander-js/extra-typings';
-import type { DirectAction } from '#cli/core/command.ts';
 import type { InstallHost } from '#install/context.ts';
 import { count } from '#model/core/count.ts';
 import { exitCodes } from '#model/core/errors.ts';
@@ -9,7 +8,7 @@ import type { DirectContext } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 
-export function addControlPlaneCommands(program: Command, action: DirectAction, host: InstallHost, stdin: () => Promise<Uint8Array>): void {
+export function addControlPlaneCommands(program: Command, host: InstallHost, stdin: () => Promise<Uint8Array>): void {
   const parent = program.command('control-plane').description('run etcd and a controller on three or five machines');
   const load = () => import('#install/control-plane/change.ts');
   const { env } = host;
@@ -19,29 +18,25 @@ export function addControlPlaneCommands(program: Command, action: DirectAction, 
     .argument('<machine...>', 'address, node id or SSH destination')
     .option('--etcd <file>', 'program to copy to the new machines (default: their installed etcd)')
     .option('--allow-old-etcd', 'accept a version with known flaws in its permissions', false)
-    .action(
-      action(async (context, machines, options) =>
-        printMembers(context, await (await load()).addMembers({ ...context, env }, machines, options)),
-      ),
+    .runDirect(async (context, machines, options) =>
+      printMembers(context, await (await load()).addMembers({ ...context, env }, machines, options)),
     );
   overSsh('remove', "remove a machine from the control plane, and delete the CA's keys there; it stays a node")
     .argument('<machine>', 'address, node id or SSH destination')
-    .action(
-      action(async (context, machine, options) =>
-        printMembers(context, await (await load()).removeMachine({ ...context, env }, machine, options)),
-      ),
+    .runDirect(async (context, machine, options) =>
+      printMembers(context, await (await load()).removeMachine({ ...context, env }, machine, options)),
     );
-  overSsh('sync', 'give all members the current CA and certificates, after cert rotate-ca').action(
-    action(async (context, options) => printMembers(context, await (await load()).addMembers({ ...context, env }, [], options))),
+  overSsh('sync', 'give all members the current CA and certificates, after cert rotate-ca').runDirect(async (context, options) =>
+    printMembers(context, await (await load()).addMembers({ ...context, env }, [], options)),
   );
   parent
     .command('list')
     .description('list the machines of the control plane')
-    .action(action(async (context) => printMembers(context, await (await load()).readControlPlane(context))));
+    .runDirect(async (context) => printMembers(context, await (await load()).readControlPlane(context)));
   parent
     .command('step', { hidden: true })
     .description('run one step on this machine as root, for the other commands')
-    .action(action(async (context) => (await import('#install/control-plane/steps.ts')).serveStep(context, host, await stdin())));
+    .runDirect(async (context) => (await import('#install/control-plane/steps.ts')).serveStep(context, host, await stdin()));
 }
 
 /** Prints the members, and returns the exit code. `plane` is undefined after a failed check, which the operator has seen. */

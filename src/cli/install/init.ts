@@ -7,12 +7,11 @@ import { dirname, join, resolve } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { stringify } from 'smol-toml';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
-import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { formatVersion } from '#model/store/format.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { describeProblem } from '#model/core/problem.ts';
 import { timestamp } from '#model/core/time.ts';
 import { exposedEndpoint, exposure } from '#plan/store/store-tls.ts';
 import { commitWrite } from '#ops/store/audited-commit.ts';
@@ -24,9 +23,9 @@ import { tlsProblems } from '#install/store/members.ts';
 import { storeFlags, withNewStore } from '#install/store/new-store.ts';
 import { generationFields, printGeneration } from '#cli/certificates/ca.ts';
 import { defaultServiceRange } from '#model/network/service-range.ts';
-import type { DirectAction } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { caOptions, readCaOptions } from '#cli/certificates/ca-options.ts';
+import { checkedMeta } from '#ops/store/change.ts';
 
 export interface InitOptions extends CaOptions {
   environment: string;
@@ -47,7 +46,7 @@ export interface InitOptions extends CaOptions {
 }
 
 /** Adds `init`. */
-export function addInitCommand(program: Command, action: DirectAction, env: Environment): void {
+export function addInitCommand(program: Command, env: Environment): void {
   caOptions(
     program.command('init').description('create the cluster: its record, its CA, and the certificates and access rights of its store'),
   )
@@ -62,7 +61,7 @@ export function addInitCommand(program: Command, action: DirectAction, env: Envi
     .option('--store-dir <dir>', 'also create an embedded store in this directory, for the address in --endpoints')
     .option('--out <dir>', 'directory for the files of etcd members, if they lack certificates', './etcd-tls')
     .option('--insecure', `accept a store without TLS that other machines can reach: ${exposure}`, false)
-    .action(action(async (context, options) => init(context, { ...options, ...(await readCaOptions(options, env)) })));
+    .runDirect(async (context, options) => init(context, { ...options, ...(await readCaOptions(options, env)) }));
 }
 
 /** Creates the cluster. Returns 1 if the store's members need certificates first, or if its permissions are wrong. */
@@ -116,11 +115,7 @@ function newCluster(
     ...(allowFrom && { operator_networks: allowFrom }),
     ...(wireguardRange !== undefined && { network: 'wireguard', wireguard_range: wireguardRange }),
   };
-  const checked = validateRecord('cluster', meta, { unknownFields: 'refuse' });
-  if (checked.ok) return checked.record;
-  throw new PhotonError('invalid_argument', checked.problems.map(describeProblem).join('; '), {
-    where: '--cluster, --environment and --service-range',
-  });
+  return checkedMeta(meta, '--cluster, --environment and --service-range');
 }
 
 /** Writes the records of the cluster and its CA. Returns the CA; undefined if `cert init` has created it already. */

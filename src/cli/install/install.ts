@@ -3,18 +3,13 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
-import type { DirectAction } from '#cli/core/command.ts';
 import type { GlobalFlags } from '#cli/core/options.ts';
 import { defaultWireguardRange } from '#model/network/wireguard.ts';
 import type { Peer } from '#model/core/generated.ts';
 import type { InstallHost } from '#install/context.ts';
 import { printExport } from '#cli/store/transfer.ts';
 
-/** What these commands get from the program. `ran` gets the exit code. */
-type Host = InstallHost & { ran: (code: number) => void };
-
-export function addInstallCommands(program: Command<[], GlobalFlags>, host: Host, action: DirectAction): void {
-  const { ran } = host;
+export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost): void {
   program
     .command('install')
     .description('make this machine a cluster under systemd, or repair its installation')
@@ -52,17 +47,17 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Host
     .option('--host-key <key>', 'with --restore: public key of the SFTP server')
     .option('--recovery-key-file <file>', 'file with the key for --restore (default: ask, or read standard input)')
     .option('--dry-run', 'check the machine and show the changes, write nothing', false)
-    .action(async (options) => {
+    .runAlone(async (options) => {
       refuseConnectionFlags(program);
-      ran(await (await import('#install/installer/install.ts')).install(host, { ...options, cluster: program.opts().cluster }));
+      return (await import('#install/installer/install.ts')).install(host, { ...options, cluster: program.opts().cluster });
     });
   program
     .command('uninstall')
     .description('stop PhotonCloud on this machine, and remove its units, rules and containers')
     .option('--purge', 'also delete its data: volumes, store, keys and settings', false)
     .option('-y, --yes', 'do not ask', false)
-    .action(async (options) => ran(await (await import('#install/installer/uninstall.ts')).uninstall(host, options)));
-  addMachineCommands(program, host, action);
+    .runAlone(async (options) => (await import('#install/installer/uninstall.ts')).uninstall(host, options));
+  addMachineCommands(program, host);
 }
 
 /** Throws for flags that name a connection: `install` always uses the cluster of this machine. */
@@ -75,46 +70,39 @@ function refuseConnectionFlags(program: Command<[], GlobalFlags>): void {
     });
 }
 
-function addMachineCommands(program: Command<[], GlobalFlags>, host: Host, action: DirectAction): void {
-  const { ran } = host;
+function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost): void {
   const machine = program.command('machine', { hidden: true }).description('steps that packages and SSH run as root');
   machine
     .command('activate')
     .description("make this program's release the current one")
-    .action(async () => ran(await (await import('#install/upgrade/activate.ts')).activate(host)));
+    .runAlone(async () => (await import('#install/upgrade/activate.ts')).activate(host));
   const exporting = () => import('#install/upgrade/export.ts');
   machine
     .command('export <file>')
     .description("export the store, with the CA of this machine's controller")
-    .action(
-      action(
-        async (context, file) => printExport(context, file, await (await exporting()).exportWithCa(context, file)),
-        async (_file) => (await exporting()).controllerStore(),
-      ),
+    .runDirect(
+      async (context, file) => printExport(context, file, await (await exporting()).exportWithCa(context, file)),
+      async (_file) => (await exporting()).controllerStore(),
     );
   machine
     .command('revert')
     .description("return to this program's release, after another one did not become ready")
-    .action(async () => ran(await (await import('#install/upgrade/activate.ts')).revert(host)));
+    .runAlone(async () => (await import('#install/upgrade/activate.ts')).revert(host));
   machine
     .command('prepare')
     .description('check and prepare this machine before it joins')
     .option('--ingress', 'it will serve routes', false)
     .option('--wireguard', 'its cluster has a WireGuard mesh', false)
-    .action(async ({ ingress, wireguard }) => ran(await (await import('#install/machine/machine.ts')).prepare(host, ingress, wireguard)));
+    .runAlone(async ({ ingress, wireguard }) => (await import('#install/machine/machine.ts')).prepare(host, ingress, wireguard));
   machine
     .command('reconnect <ip>')
     .description("point this machine's programs at the first machine of the cluster")
     .option('--first', 'this is the first machine', false)
     .option('--peer <json>', "the first machine's record in the WireGuard mesh", (text) => JSON.parse(text) as Peer)
-    .action(async (ip, { first, peer }) =>
-      ran(
-        await (await import('#install/recovery/reconnect-machine.ts')).reconnectMachine(host, program.opts().cluster ?? '', ip, {
-          isFirst: first,
-          peer,
-        }),
-      ),
-    );
+    .runAlone(async (ip, { first, peer }) => {
+      const { reconnectMachine } = await import('#install/recovery/reconnect-machine.ts');
+      return reconnectMachine(host, program.opts().cluster ?? '', ip, { isFirst: first, peer });
+    });
   machine
     .command('save-backup-keys')
     .description('save the public half of a new recovery key, from standard input')

@@ -1,14 +1,13 @@
 // Command line definition of `upgrade`, which loads on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
-import type { DirectAction } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { count } from '#model/core/count.ts';
 import type { Upgraded } from '#install/upgrade/upgrade.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
 
-export function addUpgradeCommand(program: Command, action: DirectAction, env: Environment): void {
+export function addUpgradeCommand(program: Command, env: Environment): void {
   program
     .command('upgrade')
     .description('install a release on all machines over SSH, one machine at a time')
@@ -16,24 +15,22 @@ export function addUpgradeCommand(program: Command, action: DirectAction, env: E
     .addOption(new Option('--rollback', 'return to the previous release').conflicts('finish'))
     .option('--finish', 'raise the format of the cluster to that of the new release; no rollback is possible afterwards')
     .option('--ssh-user <name>', 'user on machines that node add did not add')
-    .action(
-      action(async (context, files, { finish, rollback, sshUser }) => {
-        if (files.length > 0 === (finish ?? rollback ?? false))
-          throw new PhotonError('invalid_argument', 'upgrade needs either packages, or --rollback, or --finish');
-        const commands = await import('#install/upgrade/upgrade.ts');
-        const run = { ...context, env, sshUser };
-        const { out } = context.terminal;
-        if (finish)
-          printResult(context, await commands.finish(run), ({ changed, format }) =>
-            out(`The cluster ${changed ? 'now' : 'already'} has format ${format}.\n`),
-          );
-        else if (rollback)
-          printResult(context, await commands.rollback(run), ({ switched }) =>
-            out(`${count(switched.length, 'machine')} returned to the previous release.\n`),
-          );
-        else printUpgraded(context, await commands.upgrade(run, files));
-      }),
-    );
+    .runDirect(async (context, files, { finish, rollback, sshUser }) => {
+      if (files.length > 0 === (finish ?? rollback ?? false))
+        throw new PhotonError('invalid_argument', 'upgrade needs either packages, or --rollback, or --finish');
+      const commands = await import('#install/upgrade/upgrade.ts');
+      const run = { ...context, env, sshUser };
+      const { out } = context.terminal;
+      if (finish)
+        printResult(context, await commands.finish(run), ({ changed, format }) =>
+          out(`The cluster ${changed ? 'now' : 'already'} has format ${format}.\n`),
+        );
+      else if (rollback)
+        printResult(context, await commands.rollback(run), ({ switched }) =>
+          out(`${count(switched.length, 'machine')} returned to the previous release.\n`),
+        );
+      else printUpgraded(context, await commands.upgrade(run, files));
+    });
 }
 
 function printUpgraded(context: DirectContext, { format, result, version }: Upgraded): void {

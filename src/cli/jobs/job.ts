@@ -8,14 +8,14 @@ import type { JobRun } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { OutputEvent, OutputQuery, RunEvent } from '#ops/jobs/output.ts';
 import { isOver, tasksText } from '#plan/jobs/progress.ts';
-import { type Action, idArgument, onService, waitFlag, wholeNumber } from '#cli/core/command.ts';
+import { idArgument, waitFlag, wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';
 import { follow, printChange, printEvent, printResult, printTable, progressContext } from '#cli/output/result.ts';
 import { followWait, printStoreEvent } from '#cli/output/wait.ts';
 
 /** Adds the commands below `job`. */
-export function addJobCommands(program: Command, action: Action): void {
+export function addJobCommands(program: Command): void {
   const job = program.command('job').description('start, list and stop runs of jobs, and show their output');
   job
     .command('run')
@@ -25,23 +25,23 @@ export function addJobCommands(program: Command, action: Action): void {
     .option('--wait <timeout>', 'stop waiting after this time, with exit code 3; no limit by default', (text) =>
       parseDuration(text, '--wait'),
     )
-    .action(onService(action)((context, name, { detach, wait }) => start(context, name, detach, wait)));
+    .runOnService((context, name, { detach, wait }) => start(context, name, detach, wait));
   job
     .command('list')
     .description('list all jobs, or the runs of one job')
     .addArgument(idArgument('service', '[job]'))
-    .action(action((context, name) => (name === undefined ? printJobs(context) : printRuns(context, name))));
+    .run((context, name) => (name === undefined ? printJobs(context) : printRuns(context, name)));
   job
     .command('logs <run>')
     .description('print the last output of a run, or of the newest run of a job')
     .option('--task <number>', 'print only the output of this task', wholeNumber)
     .option('-f, --follow', 'also print new output, until the run has ended', false)
-    .action(onService(action)((context, run, options) => (options.follow ? followLogs : printLogs)(context, { run, task: options.task })));
+    .runOnService((context, run, options) => (options.follow ? followLogs : printLogs)(context, { run, task: options.task }));
   job
     .command('stop <run>')
     .description('stop a run')
     .addOption(waitFlag())
-    .action(action((context, run, { wait }) => stop(context, run, wait)));
+    .run((context, run, { wait }) => stop(context, run, wait));
 }
 
 /** Exit codes for runs that end without the exit code of a task, as timeout(1) and the shell use them. */

@@ -4,7 +4,7 @@ import type { WebSocket } from 'ws';
 import { splitWords } from '#compose/command-line.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { NotAttached, type OneOffInput } from '#ops/jobs/one-off.ts';
-import { type Action, idArgument, onService } from '#cli/core/command.ts';
+import { idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Ports } from '#cli/core/operations.ts';
@@ -15,7 +15,7 @@ import { commandOptions } from '#cli/apps/exec.ts';
 import { exitCodeOfRun } from './job.ts';
 import { LogPrinter } from '#cli/logs/print.ts';
 
-export function addRunCommand(program: Command, action: Action, { env, streams }: { env: Environment; streams: Streams }): void {
+export function addRunCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const command = program
     .command('run')
     .description('run COMMAND once with the image, variables and volumes of SERVICE; the exit code is that of COMMAND')
@@ -26,22 +26,20 @@ export function addRunCommand(program: Command, action: Action, { env, streams }
     .option('--no-deps', 'do not wait for the services that SERVICE depends on')
     .addOption(new Option('--rm').hideHelp())
     .addOption(allowFlag())
-    .action(
-      onService(action)(async (context, service, words, { allowHostAccess, deps, entrypoint, env: lines = [], tty, user, workdir }) => {
-        const variables = Object.fromEntries(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string]));
-        const input = { service, command: words, entrypoint, env: variables, user, workdir, noDeps: !deps };
-        const request = { attach: true, ...(tty && terminalOf(streams, env)) } as const;
-        const attach = 'terminal' in request ? 'terminal' : 'pipes';
-        const ports = { converse: (channel: WebSocket) => converse(channel, request, streams) };
-        try {
-          return await run(context, { ...input, ...(!printsData(context) && { attach }) }, allowHostAccess, ports);
-        } catch (thrown) {
-          if (!NotAttached.is(thrown)) throw thrown;
-          printWarnings(context, { warnings: [`the command gets no input and no terminal: ${thrown.message}`] });
-          return run(context, input, allowHostAccess);
-        }
-      }),
-    );
+    .runOnService(async (context, service, words, { allowHostAccess, deps, entrypoint, env: lines = [], tty, user, workdir }) => {
+      const variables = Object.fromEntries(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string]));
+      const input = { service, command: words, entrypoint, env: variables, user, workdir, noDeps: !deps };
+      const request = { attach: true, ...(tty && terminalOf(streams, env)) } as const;
+      const attach = 'terminal' in request ? 'terminal' : 'pipes';
+      const ports = { converse: (channel: WebSocket) => converse(channel, request, streams) };
+      try {
+        return await run(context, { ...input, ...(!printsData(context) && { attach }) }, allowHostAccess, ports);
+      } catch (thrown) {
+        if (!NotAttached.is(thrown)) throw thrown;
+        printWarnings(context, { warnings: [`the command gets no input and no terminal: ${thrown.message}`] });
+        return run(context, input, allowHostAccess);
+      }
+    });
 }
 
 function parseEntrypoint(text: string): string[] {

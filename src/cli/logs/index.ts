@@ -4,21 +4,18 @@ import { mostTail } from '#api/agent-protocol.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { LogsInput } from '#ops/logs/read.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { follow } from '#cli/output/result.ts';
 import { LogPrinter } from './print.ts';
 
-export function addLogsCommand(program: Command, action: Action): void {
+export function addLogsCommand(program: Command): void {
   const command = program
     .command('logs <subject...>')
     .description(
       'print the output of SERVICE, INSTANCE, job-run/JOB/RUN, or of the programs of node/ID, merged by time; -o wide adds the time of each line',
     );
-  logOptions(command).action(
-    action(async (context, names, options) =>
-      logs(context, await Promise.all(names.map((name) => context.ops.completeName({ name }))), options),
-    ),
+  logOptions(command).run(async (context, names, options) =>
+    logs(context, await Promise.all(names.map((name) => context.ops.completeName({ name }))), options),
   );
 }
 

@@ -4,7 +4,7 @@ import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { RebalanceSteps } from '#ops/moves/rebalance.ts';
 import { slotsOfStep } from '#plan/volumes/rebalance-step.ts';
-import { type Action, waitFlag } from '#cli/core/command.ts';
+import { waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
@@ -12,7 +12,7 @@ import { visible } from '#platform/terminal.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from './volume-move.ts';
 
-export function addRebalanceCommand(program: Command, action: Action): void {
+export function addRebalanceCommand(program: Command): void {
   program
     .command('rebalance')
     .description('move instances to nodes that have joined or returned')
@@ -26,17 +26,15 @@ export function addRebalanceCommand(program: Command, action: Action): void {
     .addOption(
       new Option('--cancel', 'cancel the rebalance').conflicts(['dryRun', 'wait', 'withData', 'withPaths', 'bandwidth', 'deleteAfter']),
     )
-    .action(
-      action(async (context, names, { cancel, dryRun, wait, withData, ...flags }) => {
-        if (cancel) return cancelAll(context, names);
-        const services = await Promise.all(names.map((name) => context.ops.completeName({ name })));
-        const input = { services, withData, ...moveInputOf(flags) };
-        const result = await (dryRun ? context.ops.previewRebalance(input) : context.ops.startRebalance(input));
-        printResult(context, result, () => printSteps(context, result, dryRun === true));
-        if (wait === undefined || result.steps.length === 0) return exitCodes.done;
-        return showWait(context, context.ops.waitRebalanced({ timeoutMs: wait }), wait);
-      }),
-    );
+    .run(async (context, names, { cancel, dryRun, wait, withData, ...flags }) => {
+      if (cancel) return cancelAll(context, names);
+      const services = await Promise.all(names.map((name) => context.ops.completeName({ name })));
+      const input = { services, withData, ...moveInputOf(flags) };
+      const result = await (dryRun ? context.ops.previewRebalance(input) : context.ops.startRebalance(input));
+      printResult(context, result, () => printSteps(context, result, dryRun === true));
+      if (wait === undefined || result.steps.length === 0) return exitCodes.done;
+      return showWait(context, context.ops.waitRebalanced({ timeoutMs: wait }), wait);
+    });
 }
 
 async function cancelAll(context: Context, names: readonly string[]): Promise<number> {

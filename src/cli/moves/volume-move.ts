@@ -5,7 +5,6 @@ import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { MoveInput } from '#ops/moves/moves.ts';
 import { type MoveView, slotName } from '#plan/volumes/move-record.ts';
-import type { Action } from '#cli/core/command.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printChange, printResult, printTable, printText } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
@@ -34,7 +33,7 @@ export function moveInputOf(flags: { withPaths?: boolean; bandwidth?: number; de
   return { withPaths: flags.withPaths, maxBytesPerS: flags.bandwidth, deleteAfterMs: flags.deleteAfter };
 }
 
-export function addMoveCommands(volume: Command, action: Action): void {
+export function addMoveCommands(volume: Command): void {
   volume
     .command('move <name>')
     .description('move a volume, or the data of SERVICE/SLOT, to another node, with the services that use it')
@@ -50,66 +49,54 @@ export function addMoveCommands(volume: Command, action: Action): void {
     )
     .option('--detach', 'do not wait', false)
     .addOption(new Option('--cancel', 'cancel its move').conflicts(['to', 'withPaths', 'bandwidth', 'deleteAfter']))
-    .action(
-      action(async (context, name, { cancel, detach, machineIsOff, to, ...flags }) => {
-        if (cancel) {
-          const texts = { done: 'cancelled: the data stays where it is', already: 'is cancelled already' };
-          printChange(context, await context.ops.cancelMove({ name }), texts);
-          return exitCodes.done;
-        }
-        if (to === undefined) throw new PhotonError('invalid_argument', 'the target is missing', { expected: '--to NODE, or --cancel' });
-        const started = await context.ops.moveVolume({ name, to, machineIsOff, ...moveInputOf(flags) });
-        printResult(context, started, ({ changed, move: { from, slots = [], volumes = [] } }) => {
-          const what = `${volumes.join(', ') || name} from ${from} to ${to}, with ${slots.map(slotName).join(', ')}`;
-          context.terminal.out(`${changed ? 'moving' : 'already moving'} ${what}\n`);
-          if (machineIsOff) context.terminal.out(`${to} uses its outdated copy; the later writes stay on ${from}\n`);
-        });
-        return detach ? exitCodes.done : showWait(context, context.ops.waitMove({ move: started.id }), 0);
-      }),
-    );
-  addCopyCommands(volume, action);
+    .run(async (context, name, { cancel, detach, machineIsOff, to, ...flags }) => {
+      if (cancel) {
+        const texts = { done: 'cancelled: the data stays where it is', already: 'is cancelled already' };
+        printChange(context, await context.ops.cancelMove({ name }), texts);
+        return exitCodes.done;
+      }
+      if (to === undefined) throw new PhotonError('invalid_argument', 'the target is missing', { expected: '--to NODE, or --cancel' });
+      const started = await context.ops.moveVolume({ name, to, machineIsOff, ...moveInputOf(flags) });
+      printResult(context, started, ({ changed, move: { from, slots = [], volumes = [] } }) => {
+        const what = `${volumes.join(', ') || name} from ${from} to ${to}, with ${slots.map(slotName).join(', ')}`;
+        context.terminal.out(`${changed ? 'moving' : 'already moving'} ${what}\n`);
+        if (machineIsOff) context.terminal.out(`${to} uses its outdated copy; the later writes stay on ${from}\n`);
+      });
+      return detach ? exitCodes.done : showWait(context, context.ops.waitMove({ move: started.id }), 0);
+    });
+  addCopyCommands(volume);
   volume
     .command('moves')
     .description('list the moves that are under way, and those of the last day')
-    .action(
-      action(async (context) => {
-        const header = ['DATA OF', 'FROM', 'TO', 'PHASE', 'COPIED', 'STOP', 'AGE', 'PROBLEM'];
-        printTable(context, await context.ops.listMoves(), header, (move) => cellsOf(move, context.clock.now()));
-      }),
-    );
+    .run(async (context) => {
+      const header = ['DATA OF', 'FROM', 'TO', 'PHASE', 'COPIED', 'STOP', 'AGE', 'PROBLEM'];
+      printTable(context, await context.ops.listMoves(), header, (move) => cellsOf(move, context.clock.now()));
+    });
 }
 
-function addCopyCommands(volume: Command, action: Action): void {
+function addCopyCommands(volume: Command): void {
   volume
     .command('choose <name>')
     .description('continue with a diverged or outdated copy; the current copy stays, as an outdated one')
     .requiredOption('--node <node>', 'the node with that copy')
-    .action(
-      action(async (context, name, { node }) => {
-        const started = await context.ops.chooseVolume({ name, node });
-        printText(
-          context,
-          started,
-          ({ move: { from, volumes = [] } }) => `switching to ${volumes.join(', ')} on ${node}; the writes that it lacks stay on ${from}\n`,
-        );
-        return showWait(context, context.ops.waitMove({ move: started.id }), 0);
-      }),
-    );
+    .run(async (context, name, { node }) => {
+      const started = await context.ops.chooseVolume({ name, node });
+      printText(
+        context,
+        started,
+        ({ move: { from, volumes = [] } }) => `switching to ${volumes.join(', ')} on ${node}; the writes that it lacks stay on ${from}\n`,
+      );
+      return showWait(context, context.ops.waitMove({ move: started.id }), 0);
+    });
   volume
     .command('copy <name> <new-name>')
     .description('copy a diverged or outdated copy into a new volume, which a service can mount')
     .requiredOption('--node <node>', 'the node with that copy')
-    .action(
-      action(async (context, name, as, { node }) => {
-        const started = await context.ops.copyVolume({ name, as, node });
-        printText(
-          context,
-          started,
-          () => `to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}\n`,
-        );
-        return showWait(context, context.ops.waitMove({ move: started.id }), 0);
-      }),
-    );
+    .run(async (context, name, as, { node }) => {
+      const started = await context.ops.copyVolume({ name, as, node });
+      printText(context, started, () => `to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}\n`);
+      return showWait(context, context.ops.waitMove({ move: started.id }), 0);
+    });
 }
 
 function cellsOf(move: MoveView, nowMs: number): string[] {

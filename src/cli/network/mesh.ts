@@ -7,7 +7,7 @@ import { withServices } from '#plan/network/firewall/local-connections.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { canForward, listLocalConnections } from '#platform/system/local-calls.ts';
-import { type Action, idArgument } from '#cli/core/command.ts';
+import { idArgument } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type AgentOptions, readAgentSettings, storeOfAgent } from '#cli/explain/doctor/agent.ts';
@@ -16,7 +16,7 @@ import { printResult } from '#cli/output/result.ts';
 import { type Cell, renderTable, type TableRow } from '#cli/output/table.ts';
 
 /** Adds `mesh endpoints`, `mesh policies` and `mesh connections`. */
-export function addMeshCommands(program: Command, action: Action, env: Environment): void {
+export function addMeshCommands(program: Command, env: Environment): void {
   const mesh = program.command('mesh').description('show calls on this machine');
   const verbs = [
     ['endpoints', 'show the instances of a service that can be called, with protocol, latency and failures', meshEndpoints],
@@ -29,11 +29,9 @@ export function addMeshCommands(program: Command, action: Action, env: Environme
       .addArgument(idArgument('service', '<service>'))
       .description(description)
       .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
-      .action(
-        action(
-          (context, service, { agentConfig }) => show(context, service, { agentConfig, env }),
-          (...[, { agentConfig }]) => storeOfAgent({ agentConfig, env }),
-        ),
+      .run(
+        (context, service, { agentConfig }) => show(context, service, { agentConfig, env }),
+        (...[, { agentConfig }]) => storeOfAgent({ agentConfig, env }),
       );
   }
 }

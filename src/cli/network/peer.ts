@@ -2,29 +2,26 @@
 import type { Command } from '@commander-js/extra-typings';
 import { keepaliveS, wireguardMtu } from '#model/network/wireguard.ts';
 import type { AddedDevice } from '#ops/network/devices.ts';
-import type { Action } from '#cli/core/command.ts';
 import { get } from '#cli/records/get.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult, printText } from '#cli/output/result.ts';
 
-export function addPeerCommands(program: Command, action: Action): void {
+export function addPeerCommands(program: Command): void {
   const group = program.command('peer').description("let a person's device reach routes and the dashboard through WireGuard");
   group
     .command('add <name>')
     .description('add a device, and print its WireGuard configuration')
-    .action(action((context, name) => add(context, name)));
+    .run((context, name) => add(context, name));
   group
     .command('list')
     .description('list the nodes and devices of the WireGuard mesh')
-    .action(action((context) => get(context, { kind: 'peer' })));
+    .run((context) => get(context, { kind: 'peer' }));
   group
     .command('delete <name>')
     .description('end the access of a device')
-    .action(
-      action(async (context, name) => {
-        printText(context, await context.ops.deleteDevice({ name }), () => `device ${name} deleted\n`);
-      }),
-    );
+    .run(async (context, name) => {
+      printText(context, await context.ops.deleteDevice({ name }), () => `device ${name} deleted\n`);
+    });
 }
 
 async function add(context: Context, name: string): Promise<void> {

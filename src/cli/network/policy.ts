@@ -3,7 +3,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import type { AccessExplanation, CallExplanation } from '#ops/network/explain.ts';
-import { type Action, idArgument } from '#cli/core/command.ts';
+import { idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { printResult, renderData } from '#cli/output/result.ts';
@@ -11,7 +11,7 @@ import { storeOfAgent } from '#cli/explain/doctor/agent.ts';
 import { explainLive } from './mesh.ts';
 
 /** Adds `policy explain` and `policy suggest`. */
-export function addPolicyCommands(program: Command, action: Action, env: Environment): void {
+export function addPolicyCommands(program: Command, env: Environment): void {
   const policy = program.command('policy').description('explain and suggest policies for calls between services');
   policy
     .command('explain')
@@ -20,17 +20,15 @@ export function addPolicyCommands(program: Command, action: Action, env: Environ
     .description('show how a call is secured, whether it is allowed, and by which rules; * as source is a caller without an identity')
     .option('--live', 'ask the sidecars of this machine instead of evaluating the records', false)
     .option('--agent-config <file>', `with --live: configuration file of the agent on this machine; default ${defaultConfigFile}`)
-    .action(
-      action(
-        (context, source, target, { live, agentConfig }) =>
-          live ? explainLive(context, source, target, { agentConfig, env }) : explain(context, source, target),
-        async (...[, , { live, agentConfig }]) => (live ? storeOfAgent({ agentConfig, env }) : undefined),
-      ),
+    .run(
+      (context, source, target, { live, agentConfig }) =>
+        live ? explainLive(context, source, target, { agentConfig, env }) : explain(context, source, target),
+      async (...[, , { live, agentConfig }]) => (live ? storeOfAgent({ agentConfig, env }) : undefined),
     );
   policy
     .command('suggest')
     .description('print the policies that allow the calls of the last day, for apply; then mesh_access: deny refuses only others')
-    .action(action((context) => suggest(context)));
+    .run((context) => suggest(context));
 }
 
 async function explain(context: Context, source: string, target: string): Promise<void> {

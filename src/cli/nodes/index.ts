@@ -2,56 +2,48 @@
 import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
-import type { NodeDeleted } from '#ops/nodes/delete.ts';
+import type { NodeDeleted, NodeLeft } from '#ops/nodes/delete.ts';
 import type { DrainStarted } from '#ops/nodes/intent.ts';
 import type { InputOf } from '#ops/types.ts';
-import type { Wait } from '#ops/store/wait-rows.ts';
-import { type Action, durationFlag, idArgument, waitFlag } from '#cli/core/command.ts';
+import type { WaitEvent } from '#ops/store/wait-rows.ts';
+import { durationFlag, idArgument, waitFlag } from '#cli/core/command.ts';
 import { get } from '#cli/records/get.ts';
 import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from '#cli/moves/volume-move.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { printChange, printText, printWarnings, progressContext } from '#cli/output/result.ts';
-import { showWait } from '#cli/output/wait.ts';
+import { followWait, showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
 import { addRebootCommand } from '#cli/reboots/reboot.ts';
 
 /** Adds `node` and its commands. `join` runs photoncloud-agent join. */
-export function addNodeCommands(program: Command, action: Action, env: Environment, join: () => Promise<void>): void {
+export function addNodeCommands(program: Command, env: Environment, join: () => Promise<void>): void {
   const parent = program.command('node').description('add, drain and remove machines');
   parent
     .command('list')
     .description('list the nodes')
     .option('--pending [machine]', 'list the machines that wait for an approval instead, or find one by its host name, key, id or address')
-    .action(
-      action((context, { pending }) =>
-        pending === undefined ? get(context, { kind: 'node' }) : listPending(context, pending === true ? undefined : pending),
-      ),
+    .run((context, { pending }) =>
+      pending === undefined ? get(context, { kind: 'node' }) : listPending(context, pending === true ? undefined : pending),
     );
-  addJoinCommands(parent, action, env, join);
+  addJoinCommands(parent, env, join);
   const command = (name: string, description: string) =>
     parent.command(name).description(description).addArgument(idArgument('node', '<node>'));
   command('label', 'set labels of a node with NAME=VALUE, and remove them with NAME-')
     .argument('<labels...>')
-    .action(action((context, node, words) => label(context, node, words)));
-  command('cordon', 'keep new instances away from a node; running ones stay').action(
-    action(async (context, node) => {
-      printChange(context, await context.ops.cordonNode({ node }), {
-        done: 'cordoned: it gets no new instances',
-        already: 'is cordoned already',
-      });
-    }),
-  );
-  command('uncordon', 'end a cordon or a drain').action(
-    action(async (context, node) => {
-      printChange(context, await context.ops.uncordonNode({ node }), { done: 'active again', already: 'is active already' });
-    }),
-  );
-  command('resume', 'let a suspended node write to the store again').action(
-    action(async (context, node) => {
-      printChange(context, await context.ops.resumeNode({ node }), { done: 'resumed: it may write again', already: 'is not suspended' });
-    }),
-  );
+    .run((context, node, words) => label(context, node, words));
+  command('cordon', 'keep new instances away from a node; running ones stay').run(async (context, node) => {
+    printChange(context, await context.ops.cordonNode({ node }), {
+      done: 'cordoned: it gets no new instances',
+      already: 'is cordoned already',
+    });
+  });
+  command('uncordon', 'end a cordon or a drain').run(async (context, node) => {
+    printChange(context, await context.ops.uncordonNode({ node }), { done: 'active again', already: 'is active already' });
+  });
+  command('resume', 'let a suspended node write to the store again').run(async (context, node) => {
+    printChange(context, await context.ops.resumeNode({ node }), { done: 'resumed: it may write again', already: 'is not suspended' });
+  });
   command('drain', 'move the instances of a node elsewhere, with their data')
     .addOption(waitFlag())
     .option('--force', 'even if many nodes are lost', false)
@@ -59,18 +51,14 @@ export function addNodeCommands(program: Command, action: Action, env: Environme
     .addOption(pathsFlag())
     .addOption(bandwidthFlag())
     .addOption(deleteAfterFlag())
-    .action(
-      action((context, node, { force, leaveData, wait, ...flags }) =>
-        drain(context, { node, force, leaveData, ...moveInputOf(flags) }, wait),
-      ),
-    );
-  addRebootCommand(parent, action);
+    .run((context, node, { force, leaveData, wait, ...flags }) => drain(context, { node, force, leaveData, ...moveInputOf(flags) }, wait));
+  addRebootCommand(parent);
   command('leave', 'drain a node, wait until it is empty, revoke its certificates, and delete it')
     .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
-    .action(action((context, node, { wait }) => leave(context, node, wait)));
+    .run((context, node, { wait }) => leave(context, node, wait));
   command('delete', 'revoke the certificates of a node, and delete it')
     .option('--force', 'even if its agent is running, or it has instances or data', false)
-    .action(action(async (context, node, { force }) => printDeleted(context, await context.ops.deleteNode({ node, force }))));
+    .run(async (context, node, { force }) => printDeleted(context, await context.ops.deleteNode({ node, force })));
 }
 
 async function label(context: Context, node: string, words: readonly string[]): Promise<void> {
@@ -95,21 +83,17 @@ async function drain(context: Context, input: InputOf<'drainNode'>, timeoutMs: n
 
 async function leave(context: Context, node: string, timeoutMs: number): Promise<number> {
   const leaving = context.ops.leaveNode({ node, timeoutMs });
-  let deleted: NodeDeleted | undefined;
-  async function* wait(): Wait {
+  async function* wait(): AsyncGenerator<WaitEvent, NodeLeft> {
     for (let next = await leaving.next(); ; next = await leaving.next()) {
-      if (next.done) {
-        if (next.value.outcome === 'done') deleted = next.value;
-        return next.value;
-      }
+      if (next.done) return next.value;
       if (next.value.type === 'draining') {
         progressContext(context).terminal.out(drainText(next.value));
         printWarnings(context, next.value);
       } else yield next.value;
     }
   }
-  const code = await showWait(context, wait(), timeoutMs);
-  if (deleted) printDeleted(context, deleted);
+  const { code, ...left } = await followWait(context, wait(), timeoutMs);
+  if (left.outcome === 'done') printDeleted(context, left);
   else context.terminal.err(`node/${node} was not deleted; to continue: photoncloud-ctl node leave ${node}\n`);
   return code;
 }

@@ -5,7 +5,7 @@ import { age } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Labels } from '#model/core/generated.ts';
 import type { TokenOptions } from '#ops/nodes/tokens.ts';
-import { type Action, collect, durationFlag, positiveNumber } from '#cli/core/command.ts';
+import { collect, durationFlag, positiveNumber } from '#cli/core/command.ts';
 import { get } from '#cli/records/get.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
@@ -39,53 +39,47 @@ function newNodeOptions<A extends unknown[]>(command: Command<A>) {
 }
 
 /** Adds `add`, `token`, `join`, `approve` and `reject` to `node`. `join` runs photoncloud-agent join. */
-export function addJoinCommands(node: Command, action: Action, env: Environment, join: () => Promise<void>): void {
+export function addJoinCommands(node: Command, env: Environment, join: () => Promise<void>): void {
   newNodeOptions(node.command('add <hosts...>').description('install PhotonCloud on machines over SSH, each as [USER@]HOST, and join them'))
     .option('--release <file>', 'package for machines of another architecture; may be repeated', collect)
     .option('-y, --yes', 'install missing packages without asking', false)
-    .action(
-      action.direct(async (context, hosts, options) =>
-        printAdded(context, await (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env })),
-      ),
+    .runDirect(async (context, hosts, options) =>
+      printAdded(context, await (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env })),
     );
   const token = node.command('token').description('manage join tokens');
   newNodeOptions(token.command('create').description('create a token, and print the command to run on the new machine'))
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '1h'))
     .option('--uses <number>', 'how many machines can join with the token', positiveNumber, 1)
-    .action(action((context, { ttl, ...options }) => create(context, { ...options, ttlMs: ttl })));
+    .run((context, { ttl, ...options }) => create(context, { ...options, ttlMs: ttl }));
   token
     .command('list')
     .description('list the tokens, without their secrets')
-    .action(action((context) => get(context, { kind: 'join-token' })));
+    .run((context) => get(context, { kind: 'join-token' }));
   token
     .command('revoke <token>')
     .description('revoke a token, so that no more machines can join with it')
-    .action(
-      action(async (context, id) => {
-        const texts = { done: 'revoked: no more machines can join with it', already: 'is revoked already' };
-        printChange(context, await context.ops.revokeToken({ token: id }), texts);
-      }),
-    );
+    .run(async (context, id) => {
+      const texts = { done: 'revoked: no more machines can join with it', already: 'is revoked already' };
+      printChange(context, await context.ops.revokeToken({ token: id }), texts);
+    });
   node
     .command('join [arguments...]')
     .description('join this machine to the cluster, with the arguments of photoncloud-agent join')
     .helpOption(false)
     .allowUnknownOption()
     .action(join);
-  newNodeOptions(node.command('approve <machine>').description('approve a machine that asks to join without a token')).action(
-    action(async (context, machine, options) => {
+  newNodeOptions(node.command('approve <machine>').description('approve a machine that asks to join without a token')).run(
+    async (context, machine, options) => {
       const result = await context.ops.approveMachine({ machine, ...options });
       printChange(context, result, { done: `approved: it joins as node/${result.node_id}`, already: '' });
-    }),
+    },
   );
   node
     .command('reject <machine>')
     .description('reject a machine that asks to join')
-    .action(
-      action(async (context, machine) => {
-        printChange(context, await context.ops.rejectMachine({ machine }), { done: 'rejected', already: 'is rejected already' });
-      }),
-    );
+    .run(async (context, machine) => {
+      printChange(context, await context.ops.rejectMachine({ machine }), { done: 'rejected', already: 'is rejected already' });
+    });
 }
 
 function printAdded(context: Context, results: readonly AddedNode[]): number {

@@ -6,7 +6,7 @@ import { appAddrOf, intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { calledProtocolOf, extraPortsOf } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { runOf } from '#model/apps/run.ts';
-import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
+import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { statedAccessOf } from '#plan/network/policies/access-policy.ts';
 import { tokenState } from '#plan/nodes/admission.ts';
@@ -32,23 +32,13 @@ export interface View {
   portless: ReadonlySet<string>;
 }
 
-interface Column<R> {
-  name: string;
-  /** Only with -o wide. */
-  wide?: boolean;
-  cell: (record: R, view: View, ids: readonly string[], lease: string) => string | Cell;
-}
+type CellOf<R> = (record: R, view: View, ids: readonly string[], lease: string) => string | Cell;
 
-/** Also the first columns of `grant list`. */
-export const grantColumns: { name: string; cell: (record: t.Grant, view: Pick<View, 'nowMs'>) => string }[] = [
-  { name: 'SERVICE', cell: (r) => r.service },
-  { name: 'ACCESS', cell: (r) => r.access.join(',') },
-  { name: 'REVISIONS', cell: (r) => (r.later_revisions ? 'all later' : r.spec_sha256 === undefined ? '' : 'one') },
-  // A tag names other images over time.
-  { name: 'IMAGE', cell: (r) => (r.image === undefined ? '' : r.image.includes('sha256:') ? 'pinned' : 'tag') },
-  { name: 'BY', cell: (r) => r.granted_by ?? '' },
-  { name: 'AGE', cell: (r, view) => ageOf(r.granted_at, view.nowMs) },
-];
+/** The name of a field that a cell shows as it is; a list with commas. */
+type Field<R> = { [N in keyof R]-?: R[N] extends string | number | readonly string[] | undefined ? N : never }[keyof R] & string;
+
+/** By their titles, in their order. A column in `{ wide: … }` appears only with -o wide. */
+type Columns<R> = Record<string, Field<R> | CellOf<R> | { wide: Field<R> | CellOf<R> }>;
 
 const stateTones: Record<string, Tone> = {
   ready: 'good',
@@ -148,379 +138,304 @@ function portsText(service: t.Service): string {
   return [main, ...extraPortsOf(service)].map(({ port, protocol }) => `${protocol}:${port}`).join(',');
 }
 
-const service: Column<t.Service>[] = [
-  { name: 'SERVICE', cell: (r) => r.name },
-  { name: 'READY', cell: (r, view) => readyCell(r, view.statuses.get(r.name)) },
-  { name: 'UPDATED', cell: (r, view) => String(view.statuses.get(r.name)?.updated ?? '') },
-  { name: 'PROTOCOL', cell: portsText },
-  { name: 'DRIVER', cell: (r) => runOf(r)?.driver ?? 'unmanaged' },
-  { name: 'IMAGE', cell: (r) => programOf(r.run) },
-  { name: 'MESH', wide: true, cell: (r) => `${meshModeOf(r)}${r.mtls_required ? ', mtls' : ''}` },
-  { name: 'REVISION', wide: true, cell: (r, view) => view.statuses.get(r.name)?.revision ?? '' },
-  { name: 'ROUTES', wide: true, cell: (r) => (r.routes ?? []).map(routeText).join(',') },
-  { name: 'STATUS', cell: (r, view) => statusText(view.statuses.get(r.name), r.kind === 'job' ? view.failedRuns.get(r.name) : undefined) },
-];
+/** Returns a column with the age of a timestamp. */
+function since<N extends string>(field: N): CellOf<{ [name in NoInfer<N>]?: string }> {
+  return (record, view) => ageOf(record[field], view.nowMs);
+}
 
-const node: Column<t.Node>[] = [
-  { name: 'NODE', cell: (r) => r.node_id },
-  { name: 'STATE', cell: (r) => stateCell(nodeStateOf(r)) },
-  { name: 'INTENT', cell: (r) => stateCell(intentOf(r)) },
-  { name: 'AGENT', cell: (r, view) => stateCell(view.alive.has(r.node_id) ? 'alive' : 'lost') },
-  { name: 'ROLES', cell: (r) => (r.roles ?? []).join(',') },
-  { name: 'IP', cell: (r) => r.ip },
-  { name: 'HEARTBEAT', cell: (r, view) => ageOf(r.last_heartbeat, view.nowMs) },
-  { name: 'APP_ADDR', wide: true, cell: (r) => appAddrOf(r) },
-  { name: 'ARCH', wide: true, cell: (r) => r.arch ?? '' },
-  { name: 'CPU', wide: true, cell: (r) => (r.capacity?.cpu_millicores === undefined ? '' : `${r.capacity.cpu_millicores}m`) },
-  { name: 'MEMORY', wide: true, cell: (r) => bytesText(r.capacity?.memory_bytes) },
-  { name: 'LABELS', wide: true, cell: (r) => labelsText(r.labels) },
-  { name: 'CONDITIONS', cell: (r) => ({ text: (r.conditions ?? []).map(({ type }) => type).join(','), tone: 'bad' }) },
-];
+/** Returns a column with one of the ids in the key. */
+function keyId(at: number): CellOf<unknown> {
+  return (_record, _view, ids) => ids[at] ?? '';
+}
 
-const instance: Column<t.ServiceInstance>[] = [
-  { name: 'SERVICE', cell: (r) => r.service },
-  { name: 'INSTANCE', cell: (r) => r.instance_id },
-  { name: 'NODE', cell: (r) => r.node_id },
-  { name: 'STATE', cell: (r) => stateCell(r.state) },
-  { name: 'DESIRED', cell: (r) => stateCell(desiredOf(r)) },
-  { name: 'PORT', cell: (r, view) => (view.portless.has(r.service) ? '' : String(r.port)) },
-  { name: 'MESH', cell: (r, view) => (r.mesh_port === undefined || view.portless.has(r.service) ? '' : `${r.ip}:${r.mesh_port}`) },
-  { name: 'RESTARTS', cell: (r) => ({ text: String(r.restarts ?? 0), ...(r.restarts && { tone: 'warn' }) }) },
-  { name: 'AGE', cell: (r, view) => ageOf(r.registered_at, view.nowMs) },
-  { name: 'SLOT', wide: true, cell: (r) => `${r.slot ?? ''}${r.pinned ? ' pinned' : ''}` },
-  { name: 'REVISION', wide: true, cell: (r) => r.revision ?? '' },
-  { name: 'VERSION', wide: true, cell: (r) => r.version ?? '' },
-  { name: 'HEARTBEAT', wide: true, cell: (r, view) => ageOf(heartbeatOf(r, view.nodes.get(r.node_id)), view.nowMs) },
-  { name: 'CONTAINER', wide: true, cell: (r) => (r.container_id ?? '').slice(0, 12) },
-  { name: 'REASON', cell: (r) => r.reason ?? '' },
-];
+const expiry: CellOf<{ expires_at: string }> = (r, view) => untilOf(r.expires_at, view.nowMs);
+const conditionsCell: CellOf<t.Node | t.NodeReport> = (r) => ({
+  text: (r.conditions ?? []).map(({ type }) => type).join(','),
+  tone: 'bad',
+});
+const outcomeText: CellOf<t.RollingReboot | t.DatabaseChange> = (r) => r.outcome ?? r.message ?? '';
 
-const certificate: Column<t.CertificateBinding>[] = [
-  { name: 'SUBJECT', cell: (r) => r.subject },
-  { name: 'EXPIRES', cell: (r, view) => untilOf(r.expires_at, view.nowMs) },
-  { name: 'ROTATED', cell: (r, view) => ageOf(r.last_rotated_at, view.nowMs) },
-  { name: 'CA', cell: (r) => r.ca_id },
-  { name: 'FINGERPRINT', wide: true, cell: (r) => r.fingerprint_sha256 },
-];
+/** Also the first columns of `grant list`. */
+const grant: Columns<t.Grant> = {
+  SERVICE: 'service',
+  ACCESS: 'access',
+  REVISIONS: (r) => (r.later_revisions ? 'all later' : r.spec_sha256 === undefined ? '' : 'one'),
+  // A tag names other images over time.
+  IMAGE: (r) => (r.image === undefined ? '' : r.image.includes('sha256:') ? 'pinned' : 'tag'),
+  BY: 'granted_by',
+  AGE: since('granted_at'),
+};
 
-const columns: { [K in Kind]: Column<RecordByKind[K]>[] } = {
+const service: Columns<t.Service> = {
+  SERVICE: 'name',
+  READY: (r, view) => readyCell(r, view.statuses.get(r.name)),
+  UPDATED: (r, view) => String(view.statuses.get(r.name)?.updated ?? ''),
+  PROTOCOL: portsText,
+  DRIVER: (r) => runOf(r)?.driver ?? 'unmanaged',
+  IMAGE: (r) => programOf(r.run),
+  MESH: { wide: (r) => `${meshModeOf(r)}${r.mtls_required ? ', mtls' : ''}` },
+  REVISION: { wide: (r, view) => view.statuses.get(r.name)?.revision ?? '' },
+  ROUTES: { wide: (r) => (r.routes ?? []).map(routeText).join(',') },
+  STATUS: (r, view) => statusText(view.statuses.get(r.name), r.kind === 'job' ? view.failedRuns.get(r.name) : undefined),
+};
+
+const node: Columns<t.Node> = {
+  NODE: 'node_id',
+  STATE: (r) => stateCell(nodeStateOf(r)),
+  INTENT: (r) => stateCell(intentOf(r)),
+  AGENT: (r, view) => stateCell(view.alive.has(r.node_id) ? 'alive' : 'lost'),
+  ROLES: 'roles',
+  IP: 'ip',
+  HEARTBEAT: since('last_heartbeat'),
+  APP_ADDR: { wide: (r) => appAddrOf(r) },
+  ARCH: { wide: 'arch' },
+  CPU: { wide: (r) => (r.capacity?.cpu_millicores === undefined ? '' : `${r.capacity.cpu_millicores}m`) },
+  MEMORY: { wide: (r) => bytesText(r.capacity?.memory_bytes) },
+  LABELS: { wide: (r) => labelsText(r.labels) },
+  CONDITIONS: conditionsCell,
+};
+
+const instance: Columns<t.ServiceInstance> = {
+  SERVICE: 'service',
+  INSTANCE: 'instance_id',
+  NODE: 'node_id',
+  STATE: (r) => stateCell(r.state),
+  DESIRED: (r) => stateCell(desiredOf(r)),
+  PORT: (r, view) => (view.portless.has(r.service) ? '' : String(r.port)),
+  MESH: (r, view) => (r.mesh_port === undefined || view.portless.has(r.service) ? '' : `${r.ip}:${r.mesh_port}`),
+  RESTARTS: (r) => ({ text: String(r.restarts ?? 0), ...(r.restarts && { tone: 'warn' }) }),
+  AGE: since('registered_at'),
+  SLOT: { wide: (r) => `${r.slot ?? ''}${r.pinned ? ' pinned' : ''}` },
+  REVISION: { wide: 'revision' },
+  VERSION: { wide: 'version' },
+  HEARTBEAT: { wide: (r, view) => ageOf(heartbeatOf(r, view.nodes.get(r.node_id)), view.nowMs) },
+  CONTAINER: { wide: (r) => (r.container_id ?? '').slice(0, 12) },
+  REASON: 'reason',
+};
+
+const certificate: Columns<t.CertificateBinding> = {
+  SUBJECT: 'subject',
+  EXPIRES: expiry,
+  ROTATED: since('last_rotated_at'),
+  CA: 'ca_id',
+  FINGERPRINT: { wide: 'fingerprint_sha256' },
+};
+
+const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   service,
   node,
   instance,
   'service-certificate': certificate,
   'node-certificate': certificate,
-  cluster: [
-    { name: 'CLUSTER', cell: (r) => r.cluster_id },
-    { name: 'ENVIRONMENT', cell: (r) => r.environment },
-    { name: 'UID', cell: (r) => r.uid ?? '' },
-    { name: 'EPOCH', cell: (r) => String(r.epoch ?? 0) },
-    { name: 'AGE', cell: (r, view) => ageOf(r.created_at, view.nowMs) },
-  ],
-  history: [
-    { name: 'CHANGED', cell: (r, view) => ageOf(r.changed_at, view.nowMs) },
-    { name: 'LEADERS', cell: (r) => String(r.leaders.at(-1)?.number ?? '') },
-    { name: 'LATEST', cell: (r) => `${r.leaders.at(-1)?.id}/${r.leaders.at(-1)?.changes}` },
-  ],
-  liveness: [
-    { name: 'NODE', cell: (_r, _view, ids) => ids[0] ?? '' },
-    { name: 'AGENT_UID', cell: (r) => r.agent_uid },
-    { name: 'VERSION', cell: (r) => r.version },
-    { name: 'SESSION', cell: (r) => r.session },
-    { name: 'LEASE', wide: true, cell: (_r, _view, _ids, lease) => lease },
-    { name: 'MACHINE', wide: true, cell: (r) => r.machine_id },
-    { name: 'BOOT', wide: true, cell: (r) => r.boot_id },
-  ],
-  'node-report': [
-    { name: 'NODE', cell: (_r, _view, ids) => ids[0] ?? '' },
-    { name: 'HEARTBEAT', cell: (r, view) => ageOf(r.last_heartbeat, view.nowMs) },
-    { name: 'DRIVERS', cell: (r) => (r.drivers ?? []).join(',') },
-    { name: 'CONDITIONS', cell: (r) => ({ text: (r.conditions ?? []).map(({ type }) => type).join(','), tone: 'bad' }) },
-  ],
-  'instance-report': [
-    { name: 'NODE', cell: (_r, _view, ids) => ids[0] ?? '' },
-    { name: 'SERVICE', cell: (_r, _view, ids) => ids[1] ?? '' },
-    { name: 'INSTANCE', cell: (_r, _view, ids) => ids[2] ?? '' },
-    { name: 'STATE', cell: (r) => stateCell(r.state) },
-    { name: 'REPORTED', cell: (r, view) => ageOf(r.reported_at, view.nowMs) },
-    { name: 'REASON', cell: (r) => r.reason ?? '' },
-  ],
-  'service-status': [
-    { name: 'SERVICE', cell: (_r, _view, ids) => ids[0] ?? '' },
-    { name: 'READY', cell: (r) => `${r.ready}/${r.desired}` },
-    { name: 'UPDATED', cell: (r) => String(r.updated) },
-    { name: 'REVISION', cell: (r) => r.revision ?? '' },
-    { name: 'OBSERVED', wide: true, cell: (r) => String(r.observed_mod_revision) },
-    { name: 'ROLLOUT', cell: (r) => stateCell(r.rollout?.state ?? '') },
-    { name: 'STATUS', cell: (r) => statusText(r) },
-  ],
-  assignment: [
-    { name: 'NODE', cell: (r) => r.node_id },
-    { name: 'SERVICE', cell: (r) => r.service },
-    { name: 'INSTANCE', cell: (r) => r.instance_id },
-    { name: 'DESIRED', cell: (r) => stateCell(r.desired) },
-    { name: 'APP', cell: (r) => (r.app ? `${r.app.addr}:${r.app.port}` : '') },
-    { name: 'MESH', cell: (r) => (r.mesh.bind ? `${r.mesh.bind.addr}:${r.mesh.bind.port}` : r.mesh.mode) },
-    { name: 'CONTROL', wide: true, cell: (r) => String(r.mesh.control ?? '') },
-    { name: 'REVISION', wide: true, cell: (r) => r.revision ?? '' },
-    { name: 'MANAGED', cell: (r) => (r.managed ? 'yes' : 'no') },
-  ],
-  'run-spec': [
-    { name: 'NODE', cell: (r) => r.node_id },
-    { name: 'SERVICE', cell: (r) => r.service },
-    { name: 'SPEC', cell: (r) => r.spec_id },
-    { name: 'IMAGE', cell: (r) => r.run.image ?? '' },
-  ],
-  ingress: [
-    { name: 'NODE', cell: (_r, _view, ids) => ids[0] ?? '' },
-    { name: 'REVISION', cell: (r) => String(r.revision) },
-    { name: 'ROUTES', cell: (r) => String(r.routes.length) },
-    { name: 'HOSTS', cell: (r) => [...new Set(r.routes.map(({ host }) => host))].join(',') },
-    { name: 'LISTEN', wide: true, cell: (r) => r.listen.join(',') },
-  ],
-  policy: [
-    { name: 'POLICY', cell: (r) => r.policy_id },
-    { name: 'ENVIRONMENT', cell: (r) => r.environment },
-    { name: 'SOURCE', cell: (r) => r.source_service },
-    { name: 'TARGET', cell: (r) => r.target_service },
-    { name: 'MODE', cell: (r) => r.mode ?? '' },
-    { name: 'MTLS', cell: (r) => (r.mtls_required === undefined ? '' : r.mtls_required ? 'required' : 'optional') },
-    { name: 'ACCESS', cell: accessCell },
-    { name: 'UPDATED', cell: (r, view) => ageOf(r.updated_at, view.nowMs) },
-  ],
-  'issued-certificate': [
-    { name: 'SERVICE', cell: (_r, _view, ids) => ids[0] ?? '' },
-    { name: 'NODE', cell: (r) => r.node_id },
-    { name: 'EXPIRES', cell: (r, view) => untilOf(r.expires_at, view.nowMs) },
-    { name: 'CA', cell: (r) => r.ca_id },
-    { name: 'SERIAL', wide: true, cell: (r) => r.serial },
-    { name: 'FINGERPRINT', cell: (r) => r.fingerprint_sha256 },
-  ],
-  'revoked-certificate': [
-    { name: 'FINGERPRINT', cell: (r) => r.fingerprint_sha256 },
-    { name: 'SUBJECT', cell: (r) => r.subject },
-    {
-      name: 'REVOKED',
-      cell: (r, view) =>
-        (parseTimestamp(r.revoked_at) ?? 0) > view.nowMs ? untilOf(r.revoked_at, view.nowMs) : ageOf(r.revoked_at, view.nowMs),
-    },
-    { name: 'REASON', cell: (r) => r.reason },
-  ],
-  backup: [
-    { name: 'SLOT', cell: (r) => `${r.service}/${r.slot}` },
-    { name: 'BACKUPS', cell: (r) => String(r.snapshots.length) },
-    { name: 'LAST', cell: (r, view) => ageOf(r.snapshots[0]?.at, view.nowMs) },
-  ],
-  'backup-target': [
-    { name: 'NAME', cell: (r) => r.name },
-    { name: 'LOCATION', cell: (r) => r.storage.location },
-  ],
-  'backup-request': [
-    { name: 'REQUEST', cell: (r) => `${r.service}/${r.request_id}` },
-    { name: 'TASK', cell: (r) => r.task },
-    { name: 'ENDED', cell: (r, view) => ageOf(r.ended_at, view.nowMs) },
-  ],
-  rebalance: [
-    { name: 'STEPS', cell: (r) => String(r.steps.length) },
-    { name: 'DONE', cell: (r) => String(r.steps.filter(({ state }) => state === 'done').length) },
-    { name: 'AGE', cell: (r, view) => ageOf(r.requested_at, view.nowMs) },
-  ],
-  reboot: [
-    { name: 'MACHINES', cell: (r) => String(r.steps.length) },
-    { name: 'DONE', cell: (r) => String(r.done) },
-    { name: 'STATE', cell: (r) => r.outcome ?? r.message ?? '' },
-  ],
-  'database-change': [
-    { name: 'SERVER', cell: (r) => r.service },
-    { name: 'CHANGE', cell: (r) => (r.upgrade ? `upgrade to ${r.upgrade.image}` : 'rotation') },
-    { name: 'STATE', cell: (r) => r.outcome ?? r.message ?? '' },
-  ],
-  'alert-channel': [
-    { name: 'NAME', cell: (r) => r.name },
-    { name: 'HOST', cell: (r) => r.host },
-  ],
-  'alert-state': [
-    { name: 'NAME', cell: (r) => r.name },
-    { name: 'OPEN', cell: (r) => String(r.open.length) },
-  ],
-  move: [
-    { name: 'SERVICE', cell: (r) => r.service },
-    { name: 'ID', cell: (r) => r.move_id },
-    { name: 'FROM', cell: (r) => r.from ?? '' },
-    { name: 'TO', cell: (r) => r.to },
-    { name: 'PHASE', cell: (r) => r.phase ?? 'pending' },
-  ],
-  'master-keys': [
-    { name: 'CURRENT', cell: (r) => r.current },
-    { name: 'KEPT', cell: (r) => (r.sealed?.includes(r.current) ? 'in shares' : 'on disk') },
-    { name: 'NEXT', cell: (r) => r.next ?? '-' },
-    { name: 'PREVIOUS', cell: (r) => r.previous ?? '-' },
-  ],
-  ca: [
-    { name: 'CA', cell: (r) => r.authorities.map(({ ca_id }) => ca_id).join(',') },
-    { name: 'STATE', cell: (r) => r.authorities.map(({ state }) => state).join(',') },
-    { name: 'EXPIRES', cell: (r) => r.authorities.map(({ not_after }) => not_after).join(',') },
-  ],
-  revision: [
-    { name: 'SERVICE', cell: (r) => r.service },
-    { name: 'REVISION', cell: (r) => r.revision },
-    { name: 'IMAGE', cell: (r) => programOf(r.spec.run) },
-    { name: 'FAILED', cell: (r) => ({ text: r.failed ? 'yes' : '', tone: 'bad' }) },
-    { name: 'AGE', cell: (r, view) => ageOf(r.created_at, view.nowMs) },
-    { name: 'DIGEST', wide: true, cell: (r) => r.image_digest ?? '' },
-  ],
-  event: [
-    { name: 'LAST', cell: (r, view) => ageOf(r.last_at, view.nowMs) },
-    { name: 'COUNT', cell: (r) => String(r.count) },
-    { name: 'SUBJECT', cell: (r) => `${r.kind}/${r.id}` },
-    { name: 'REASON', cell: (r) => r.reason },
-    { name: 'MESSAGE', cell: (r) => r.message },
-    { name: 'CAUSE', wide: true, cell: (r) => r.cause ?? '' },
-    { name: 'BY', wide: true, cell: (r) => r.by ?? '' },
-  ],
-  'job-run': [
-    { name: 'JOB', cell: (r) => r.service },
-    { name: 'RUN', cell: (r) => r.run_id },
-    { name: 'STATE', cell: (r) => stateCell(r.state ?? 'pending') },
-    { name: 'TASKS', cell: (r) => `${(r.tasks ?? []).filter(({ state }) => state === 'succeeded').length}/${(r.tasks ?? []).length}` },
-    { name: 'EXIT', cell: (r) => String(r.exit_code ?? '') },
-    { name: 'TRIGGER', cell: (r) => r.trigger },
-    { name: 'AGE', cell: (r, view) => ageOf(r.created_at, view.nowMs) },
-    { name: 'MESSAGE', cell: (r) => r.message ?? '' },
-  ],
-  'job-output': [
-    { name: 'JOB', cell: (r) => r.service },
-    { name: 'RUN', cell: (r) => r.run_id },
-    { name: 'TASK', cell: (r) => r.task },
-    { name: 'NODE', cell: (r) => r.node_id },
-    { name: 'AGE', cell: (r, view) => ageOf(r.written_at, view.nowMs) },
-    { name: 'BYTES', cell: (r) => String(r.text.length) },
-  ],
-  calls: [
-    { name: 'NODE', cell: (r) => r.node_id },
-    { name: 'CALLS', cell: (r) => r.calls.map(({ source, target }) => `${source} → ${target}`).join(', ') },
-    { name: 'SINCE', cell: (r, view) => ageOf(r.since, view.nowMs) },
-    { name: 'REPORTED', cell: (r, view) => ageOf(r.updated_at, view.nowMs) },
-  ],
-  'call-target': [
-    { name: 'SERVICE', cell: (r) => r.service },
-    { name: 'PROTOCOL', cell: (r) => r.spec?.protocol ?? '' },
-  ],
-  'volume-order': [
-    { name: 'NODE', cell: (r) => r.node_id },
-    { name: 'ORDER', cell: (r) => r.order_id },
-    { name: 'TASK', cell: (r) => r.task },
-    { name: 'STEP', cell: (r) => r.step ?? '' },
-    { name: 'STATE', cell: (r) => statusOfStep(r)?.state ?? '' },
-    { name: 'PROBLEM', cell: (r) => statusOfStep(r)?.problem ?? '' },
-  ],
-  'order-report': [
-    { name: 'NODE', cell: (r) => r.node_id },
-    { name: 'ORDER', cell: (r) => r.order_id },
-    { name: 'STATE', cell: (r) => r.status.state },
-  ],
-  'tls-report': [
-    { name: 'NODE', cell: (r) => r.node_id },
-    { name: 'HOSTS', cell: (r) => r.hosts.map(({ host }) => host).join(',') },
-  ],
-  peer: [
-    { name: 'ADDRESS', cell: (r) => r.address },
-    { name: 'TYPE', cell: (r) => r.type },
-    { name: 'NAME', cell: (r) => r.name },
-    { name: 'ENDPOINT', cell: (r) => r.endpoint ?? '' },
-    { name: 'VIA', cell: (r) => r.via ?? '' },
-    { name: 'PUBLIC_KEY', cell: (r) => r.public_key, wide: true },
-  ],
-  'service-address': [
-    { name: 'ADDRESS', cell: (r) => r.address },
-    { name: 'SERVICE', cell: (r) => calledName(r) },
-    { name: 'STACK', cell: (r) => r.stack ?? '', wide: true },
-    { name: 'RELEASED', cell: (r, view) => ageOf(r.released_at, view.nowMs) },
-  ],
-  grant: grantColumns,
-  quota: [
-    { name: 'STACK', cell: (r) => r.stack },
-    { name: 'CPU', cell: (r) => (r.cpu_millicores === undefined ? '' : `${r.cpu_millicores}m`) },
-    { name: 'MEMORY', cell: (r) => bytesText(r.memory_bytes) },
-  ],
-  secret: [
-    { name: 'NAME', cell: (r) => r.name },
-    { name: 'SCOPE', cell: (r) => r.scope },
-    { name: 'VERSION', cell: (r) => r.versions[0]?.version ?? '' },
-    { name: 'CHANGED', cell: (r, view) => ageOf(r.versions[0]?.created_at, view.nowMs) },
-  ],
-  'api-request': [{ name: 'STATE', cell: (r) => r.state }],
-  'secret-value': [
-    { name: 'NAME', cell: (r) => r.name },
-    { name: 'SCOPE', cell: (r) => r.scope },
-    { name: 'VERSION', cell: (r) => r.version },
-    { name: 'KEY', cell: (r) => r.key_id },
-  ],
-  volume: [
-    { name: 'SERVICE', cell: (r) => r.service },
-    { name: 'SLOT', cell: (r) => r.slot },
-    { name: 'NODE', cell: (r) => r.node_id },
-    { name: 'VOLUMES', cell: (r) => r.sources.join(',') },
-    { name: 'AGE', cell: (r, view) => ageOf(r.created_at, view.nowMs) },
-  ],
-  controller: [
-    { name: 'CONTROLLER', cell: (r) => r.controller_id },
-    { name: 'NAME', cell: (r) => r.name ?? '' },
-    { name: 'API', cell: (r) => r.api.join(',') },
-    { name: 'CA', wide: true, cell: (r) => r.ca_ids.join(',') },
-    { name: 'VERSION', cell: (r) => r.version },
-  ],
-  'client-certificate': [
-    { name: 'CERTIFICATE', cell: (r) => r.fingerprint_sha256 },
-    { name: 'USER', cell: (r) => r.user },
-    { name: 'ROLE', cell: (r) => r.role },
-    { name: 'EXPIRES', cell: (r, view) => untilOf(r.expires_at, view.nowMs) },
-  ],
-  credential: [
-    { name: 'TYPE', cell: (r) => r.type },
-    { name: 'ID', cell: (r) => r.id },
-    { name: 'USER', cell: (r) => r.user },
-    { name: 'EXPIRES', cell: (r) => r.expires_at },
-  ],
-  oidc: [
-    { name: 'ISSUER', cell: (r) => r.issuer },
-    { name: 'CLIENT', cell: (r) => r.client_id },
-    { name: 'GROUPS', cell: (r) => [...new Set(r.roles.map(({ group }) => group))].join(',') },
-  ],
-  'join-token': [
-    { name: 'TOKEN', cell: (r) => r.token_id },
-    { name: 'STATE', cell: (r, view) => stateCell(tokenState(r, view.nowMs)) },
-    { name: 'EXPIRES', cell: (r, view) => untilOf(r.expires_at, view.nowMs) },
-    { name: 'USED', cell: (r) => `${(r.used ?? []).length}/${r.uses ?? 1}` },
-    { name: 'NODE', cell: (r) => r.node_id ?? (r.used ?? []).map(({ node_id }) => node_id).join(',') },
-    { name: 'ROLES', cell: (r) => (r.roles ?? []).join(',') },
-    { name: 'LABELS', wide: true, cell: (r) => labelsText(r.labels) },
-    { name: 'BY', wide: true, cell: (r) => r.created_by ?? '' },
-  ],
-  'waiting-machine': [
-    { name: 'MACHINE', cell: (r) => r.machine_id },
-    { name: 'HOSTNAME', cell: (r) => r.hostname },
-    { name: 'IP', cell: (r) => r.ip },
-    { name: 'ASKED FROM', wide: true, cell: (r) => r.remote_ip ?? '' },
-    { name: 'STATE', cell: (r) => stateCell(r.decision ?? 'waiting') },
-    { name: 'ANNOUNCED', cell: (r, view) => ageOf(r.announced_at, view.nowMs) },
-    { name: 'KEY', cell: (r) => r.key_sha256 },
-  ],
-  'audit-record': [
-    { name: 'AT', cell: (r) => r.at },
-    { name: 'ACTION', cell: (r) => r.action },
-    { name: 'SUBJECT', cell: (r) => r.subject },
-    { name: 'ACTOR', cell: (r) => r.actor },
-    { name: 'RESULT', cell: (r) => ({ text: r.result, ...(r.result === 'refused' && { tone: 'bad' as const }) }) },
-    { name: 'REASON', cell: (r) => r.reason ?? '' },
-    { name: 'COUNT', wide: true, cell: (r) => String(r.count ?? 1) },
-    { name: 'RECORD', wide: true, cell: (r) => `${r.writer}/${r.seq}` },
-    { name: 'CHANGES', cell: changesText },
-  ],
-  'audit-head': [
-    { name: 'WRITER', cell: (r) => r.writer },
-    { name: 'NAME', cell: (r) => r.name },
-    { name: 'RECORDS', cell: (r) => String(Number(r.seq)) },
-  ],
+  cluster: { CLUSTER: 'cluster_id', ENVIRONMENT: 'environment', UID: 'uid', EPOCH: (r) => String(r.epoch ?? 0), AGE: since('created_at') },
+  history: {
+    CHANGED: since('changed_at'),
+    LEADERS: (r) => String(r.leaders.at(-1)?.number ?? ''),
+    LATEST: (r) => `${r.leaders.at(-1)?.id}/${r.leaders.at(-1)?.changes}`,
+  },
+  liveness: {
+    NODE: keyId(0),
+    AGENT_UID: 'agent_uid',
+    VERSION: 'version',
+    SESSION: 'session',
+    LEASE: { wide: (_r, _view, _ids, lease) => lease },
+    MACHINE: { wide: 'machine_id' },
+    BOOT: { wide: 'boot_id' },
+  },
+  'node-report': { NODE: keyId(0), HEARTBEAT: since('last_heartbeat'), DRIVERS: 'drivers', CONDITIONS: conditionsCell },
+  'instance-report': {
+    NODE: keyId(0),
+    SERVICE: keyId(1),
+    INSTANCE: keyId(2),
+    STATE: (r) => stateCell(r.state),
+    REPORTED: since('reported_at'),
+    REASON: 'reason',
+  },
+  'service-status': {
+    SERVICE: keyId(0),
+    READY: (r) => `${r.ready}/${r.desired}`,
+    UPDATED: 'updated',
+    REVISION: 'revision',
+    OBSERVED: { wide: 'observed_mod_revision' },
+    ROLLOUT: (r) => stateCell(r.rollout?.state ?? ''),
+    STATUS: (r) => statusText(r),
+  },
+  assignment: {
+    NODE: 'node_id',
+    SERVICE: 'service',
+    INSTANCE: 'instance_id',
+    DESIRED: (r) => stateCell(r.desired),
+    APP: (r) => (r.app ? `${r.app.addr}:${r.app.port}` : ''),
+    MESH: (r) => (r.mesh.bind ? `${r.mesh.bind.addr}:${r.mesh.bind.port}` : r.mesh.mode),
+    CONTROL: { wide: (r) => String(r.mesh.control ?? '') },
+    REVISION: { wide: 'revision' },
+    MANAGED: (r) => (r.managed ? 'yes' : 'no'),
+  },
+  'run-spec': { NODE: 'node_id', SERVICE: 'service', SPEC: 'spec_id', IMAGE: (r) => r.run.image ?? '' },
+  ingress: {
+    NODE: keyId(0),
+    REVISION: 'revision',
+    ROUTES: (r) => String(r.routes.length),
+    HOSTS: (r) => [...new Set(r.routes.map(({ host }) => host))].join(','),
+    LISTEN: { wide: 'listen' },
+  },
+  policy: {
+    POLICY: 'policy_id',
+    ENVIRONMENT: 'environment',
+    SOURCE: 'source_service',
+    TARGET: 'target_service',
+    MODE: 'mode',
+    MTLS: (r) => (r.mtls_required === undefined ? '' : r.mtls_required ? 'required' : 'optional'),
+    ACCESS: accessCell,
+    UPDATED: since('updated_at'),
+  },
+  'issued-certificate': {
+    SERVICE: keyId(0),
+    NODE: 'node_id',
+    EXPIRES: expiry,
+    CA: 'ca_id',
+    SERIAL: { wide: 'serial' },
+    FINGERPRINT: 'fingerprint_sha256',
+  },
+  'revoked-certificate': {
+    FINGERPRINT: 'fingerprint_sha256',
+    SUBJECT: 'subject',
+    REVOKED: (r, view) =>
+      (parseTimestamp(r.revoked_at) ?? 0) > view.nowMs ? untilOf(r.revoked_at, view.nowMs) : ageOf(r.revoked_at, view.nowMs),
+    REASON: 'reason',
+  },
+  backup: {
+    SLOT: (r) => `${r.service}/${r.slot}`,
+    BACKUPS: (r) => String(r.snapshots.length),
+    LAST: (r, view) => ageOf(r.snapshots[0]?.at, view.nowMs),
+  },
+  'backup-target': { NAME: 'name', LOCATION: (r) => r.storage.location },
+  'backup-request': { REQUEST: (r) => `${r.service}/${r.request_id}`, TASK: 'task', ENDED: since('ended_at') },
+  rebalance: {
+    STEPS: (r) => String(r.steps.length),
+    DONE: (r) => String(r.steps.filter(({ state }) => state === 'done').length),
+    AGE: since('requested_at'),
+  },
+  reboot: { MACHINES: (r) => String(r.steps.length), DONE: 'done', STATE: outcomeText },
+  'database-change': { SERVER: 'service', CHANGE: (r) => (r.upgrade ? `upgrade to ${r.upgrade.image}` : 'rotation'), STATE: outcomeText },
+  'alert-channel': { NAME: 'name', HOST: 'host' },
+  'alert-state': { NAME: 'name', OPEN: (r) => String(r.open.length) },
+  move: { SERVICE: 'service', ID: 'move_id', FROM: 'from', TO: 'to', PHASE: (r) => r.phase ?? 'pending' },
+  'master-keys': {
+    CURRENT: 'current',
+    KEPT: (r) => (r.sealed?.includes(r.current) ? 'in shares' : 'on disk'),
+    NEXT: (r) => r.next ?? '-',
+    PREVIOUS: (r) => r.previous ?? '-',
+  },
+  ca: {
+    CA: (r) => r.authorities.map(({ ca_id }) => ca_id).join(','),
+    STATE: (r) => r.authorities.map(({ state }) => state).join(','),
+    EXPIRES: (r) => r.authorities.map(({ not_after }) => not_after).join(','),
+  },
+  revision: {
+    SERVICE: 'service',
+    REVISION: 'revision',
+    IMAGE: (r) => programOf(r.spec.run),
+    FAILED: (r) => ({ text: r.failed ? 'yes' : '', tone: 'bad' }),
+    AGE: since('created_at'),
+    DIGEST: { wide: 'image_digest' },
+  },
+  event: {
+    LAST: since('last_at'),
+    COUNT: 'count',
+    SUBJECT: (r) => `${r.kind}/${r.id}`,
+    REASON: 'reason',
+    MESSAGE: 'message',
+    CAUSE: { wide: 'cause' },
+    BY: { wide: 'by' },
+  },
+  'job-run': {
+    JOB: 'service',
+    RUN: 'run_id',
+    STATE: (r) => stateCell(r.state ?? 'pending'),
+    TASKS: (r) => `${(r.tasks ?? []).filter(({ state }) => state === 'succeeded').length}/${(r.tasks ?? []).length}`,
+    EXIT: 'exit_code',
+    TRIGGER: 'trigger',
+    AGE: since('created_at'),
+    MESSAGE: 'message',
+  },
+  'job-output': {
+    JOB: 'service',
+    RUN: 'run_id',
+    TASK: 'task',
+    NODE: 'node_id',
+    AGE: since('written_at'),
+    BYTES: (r) => String(r.text.length),
+  },
+  calls: {
+    NODE: 'node_id',
+    CALLS: (r) => r.calls.map(({ source, target }) => `${source} → ${target}`).join(', '),
+    SINCE: since('since'),
+    REPORTED: since('updated_at'),
+  },
+  'call-target': { SERVICE: 'service', PROTOCOL: (r) => r.spec?.protocol ?? '' },
+  'volume-order': {
+    NODE: 'node_id',
+    ORDER: 'order_id',
+    TASK: 'task',
+    STEP: 'step',
+    STATE: (r) => statusOfStep(r)?.state ?? '',
+    PROBLEM: (r) => statusOfStep(r)?.problem ?? '',
+  },
+  'order-report': { NODE: 'node_id', ORDER: 'order_id', STATE: (r) => r.status.state },
+  'tls-report': { NODE: 'node_id', HOSTS: (r) => r.hosts.map(({ host }) => host).join(',') },
+  peer: { ADDRESS: 'address', TYPE: 'type', NAME: 'name', ENDPOINT: 'endpoint', VIA: 'via', PUBLIC_KEY: { wide: 'public_key' } },
+  'service-address': { ADDRESS: 'address', SERVICE: (r) => calledName(r), STACK: { wide: 'stack' }, RELEASED: since('released_at') },
+  grant,
+  quota: {
+    STACK: 'stack',
+    CPU: (r) => (r.cpu_millicores === undefined ? '' : `${r.cpu_millicores}m`),
+    MEMORY: (r) => bytesText(r.memory_bytes),
+  },
+  secret: {
+    NAME: 'name',
+    SCOPE: 'scope',
+    VERSION: (r) => r.versions[0]?.version ?? '',
+    CHANGED: (r, view) => ageOf(r.versions[0]?.created_at, view.nowMs),
+  },
+  'api-request': { STATE: 'state' },
+  'secret-value': { NAME: 'name', SCOPE: 'scope', VERSION: 'version', KEY: 'key_id' },
+  volume: { SERVICE: 'service', SLOT: 'slot', NODE: 'node_id', VOLUMES: 'sources', AGE: since('created_at') },
+  controller: { CONTROLLER: 'controller_id', NAME: 'name', API: 'api', CA: { wide: 'ca_ids' }, VERSION: 'version' },
+  'client-certificate': { CERTIFICATE: 'fingerprint_sha256', USER: 'user', ROLE: 'role', EXPIRES: expiry },
+  credential: { TYPE: 'type', ID: 'id', USER: 'user', EXPIRES: 'expires_at' },
+  oidc: { ISSUER: 'issuer', CLIENT: 'client_id', GROUPS: (r) => [...new Set(r.roles.map(({ group }) => group))].join(',') },
+  'join-token': {
+    TOKEN: 'token_id',
+    STATE: (r, view) => stateCell(tokenState(r, view.nowMs)),
+    EXPIRES: expiry,
+    USED: (r) => `${(r.used ?? []).length}/${r.uses ?? 1}`,
+    NODE: (r) => r.node_id ?? (r.used ?? []).map(({ node_id }) => node_id).join(','),
+    ROLES: 'roles',
+    LABELS: { wide: (r) => labelsText(r.labels) },
+    BY: { wide: 'created_by' },
+  },
+  'waiting-machine': {
+    MACHINE: 'machine_id',
+    HOSTNAME: 'hostname',
+    IP: 'ip',
+    'ASKED FROM': { wide: 'remote_ip' },
+    STATE: (r) => stateCell(r.decision ?? 'waiting'),
+    ANNOUNCED: since('announced_at'),
+    KEY: 'key_sha256',
+  },
+  'audit-record': {
+    AT: 'at',
+    ACTION: 'action',
+    SUBJECT: 'subject',
+    ACTOR: 'actor',
+    RESULT: (r) => ({ text: r.result, ...(r.result === 'refused' && { tone: 'bad' as const }) }),
+    REASON: 'reason',
+    COUNT: { wide: (r) => String(r.count ?? 1) },
+    RECORD: { wide: (r) => `${r.writer}/${r.seq}` },
+    CHANGES: changesText,
+  },
+  'audit-head': { WRITER: 'writer', NAME: 'name', RECORDS: (r) => String(Number(r.seq)) },
 };
 
 /** What a table needs of a record. */
@@ -533,11 +448,18 @@ export function recordTable(
   view: View,
   wide: boolean,
 ): { header: string[]; rows: TableRow[] } {
-  const shown = (columns[kind] as Column<AnyRecord>[]).filter((column) => wide || !column.wide);
-  return { header: shown.map(({ name }) => name), rows: records.map((one) => rowOf(kind, one, shown, view)) };
+  const shown = Object.entries(columns[kind] as unknown as Columns<Fields>).filter(([, column]) => wide || typeof column !== 'object');
+  const cells = shown.map(([, column]) => cellOf(typeof column === 'object' ? column.wide : column));
+  return { header: shown.map(([title]) => title), rows: records.map((one) => rowOf(kind, one, cells, view)) };
 }
 
-function rowOf(kind: Kind, { id, valid, lease = '0', record }: TableRecord, shown: readonly Column<AnyRecord>[], view: View): TableRow {
+type Fields = Record<string, string | number | readonly string[] | undefined>;
+
+function cellOf(column: string | CellOf<Fields>): CellOf<Fields> {
+  return typeof column === 'string' ? (record) => [record[column] ?? []].flat().join(',') : column;
+}
+
+function rowOf(kind: Kind, { id, valid, lease = '0', record }: TableRecord, shown: readonly CellOf<Fields>[], view: View): TableRow {
   const ids = id.split('/');
   if (!valid) {
     const [problem] = (record as { problems: Problem[] }).problems;
@@ -545,6 +467,6 @@ function rowOf(kind: Kind, { id, valid, lease = '0', record }: TableRecord, show
     // The last column is the widest, so it shows the problem.
     return [...cells.slice(0, -1), { text: `INVALID: ${problem?.path ?? '$'} ${problem?.message ?? ''}`, tone: 'bad' as const }];
   }
-  const fields = recordOfDocument(kind, record);
-  return shown.map((column) => column.cell(fields, view, ids, lease));
+  const fields = recordOfDocument(kind, record) as unknown as Fields;
+  return shown.map((cell) => cell(fields, view, ids, lease));
 }

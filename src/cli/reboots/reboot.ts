@@ -3,7 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
-import { type Action, durationFlag } from '#cli/core/command.ts';
+import { durationFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { confirm } from '#cli/output/host-access.ts';
 import { printResult, printText, printWarnings } from '#cli/output/result.ts';
@@ -24,7 +24,7 @@ interface RebootFlags {
 
 const ofNewRun = ['all', 'ifRequired', 'dryRun', 'wait'];
 
-export function addRebootCommand(parent: Command, action: Action): void {
+export function addRebootCommand(parent: Command): void {
   parent
     .command('reboot')
     .description('drain, reboot and uncordon machines, one after another; data stays on its machine')
@@ -36,13 +36,11 @@ export function addRebootCommand(parent: Command, action: Action): void {
     .addOption(durationFlag('--wait <timeout>', 'how long to wait for each machine', '30m'))
     .addOption(new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']))
     .addOption(new Option('--cancel', 'cancel the run, or acknowledge its failure').conflicts(ofNewRun))
-    .action(
-      action((context, names, flags) => {
-        if (!flags.follow && !flags.cancel) return reboot(context, names, flags);
-        if (names.length > 0) throw new PhotonError('invalid_argument', 'this option is about the whole run', { expected: 'no node' });
-        return flags.cancel ? cancel(context) : followLast(context);
-      }),
-    );
+    .run((context, names, flags) => {
+      if (!flags.follow && !flags.cancel) return reboot(context, names, flags);
+      if (names.length > 0) throw new PhotonError('invalid_argument', 'this option is about the whole run', { expected: 'no node' });
+      return flags.cancel ? cancel(context) : followLast(context);
+    });
 }
 
 async function followLast(context: Context): Promise<number> {

@@ -4,7 +4,7 @@ import { exitCodes } from '#model/core/errors.ts';
 import type { Source } from '#ops/write/manifest.ts';
 import type { Written } from '#ops/store/written.ts';
 import { targetOf } from '#plan/apps/rollouts/progress.ts';
-import { type Action, collect, waitFlag } from '#cli/core/command.ts';
+import { collect, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import { exitCodeOf, printPreview, printWritten } from '#cli/output/written.ts';
@@ -12,7 +12,7 @@ import { readSources } from '#cli/core/sources.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 
 /** Adds `apply` and `diff`. */
-export function addApplyCommands(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+export function addApplyCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const fileOption = () =>
     new Option('-f, --file <file>', 'file, directory, or - for stdin; may be given more than once')
       .argParser(collect)
@@ -30,25 +30,21 @@ export function addApplyCommands(program: Command, action: Action, stdin: () => 
     .addOption(allowFlag())
     .addOption(laterFlag())
     .addOption(waitFlag())
-    .action(
-      action(async (context, { dryRun, file, wait, ...flags }) => {
-        const sources = await read(file);
-        if (!dryRun) return apply(context, sources, flags, wait);
-        printPreview(context, await context.ops.diffDocuments({ sources, laterRevisions: flags.laterRevisions }));
-        return exitCodes.done;
-      }),
-    );
+    .run(async (context, { dryRun, file, wait, ...flags }) => {
+      const sources = await read(file);
+      if (!dryRun) return apply(context, sources, flags, wait);
+      printPreview(context, await context.ops.diffDocuments({ sources, laterRevisions: flags.laterRevisions }));
+      return exitCodes.done;
+    });
   program
     .command('diff')
     .description('show what apply would change, and what the controller would then do')
     .addOption(fileOption())
-    .action(
-      action(async (context, { file }) => {
-        const preview = await context.ops.diffDocuments({ sources: await read(file) });
-        printPreview(context, preview);
-        return preview.changes.every((change) => change.action === 'unchanged') ? exitCodes.done : exitCodes.failed;
-      }),
-    );
+    .run(async (context, { file }) => {
+      const preview = await context.ops.diffDocuments({ sources: await read(file) });
+      printPreview(context, preview);
+      return preview.changes.every((change) => change.action === 'unchanged') ? exitCodes.done : exitCodes.failed;
+    });
 }
 
 async function apply(context: Context, sources: readonly Source[], flags: GrantFlags, timeoutMs?: number): Promise<number> {

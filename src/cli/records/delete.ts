@@ -2,25 +2,23 @@
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Written } from '#ops/store/written.ts';
-import { type Action, splitKind, waitFlag } from '#cli/core/command.ts';
+import { splitKind, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 
 /** Adds `delete`. */
-export function addDeleteCommand(program: Command, action: Action): void {
+export function addDeleteCommand(program: Command): void {
   program
     .command('delete <kind> [ids...]')
     .description('delete records')
     .option('--force', 'also delete records of controllers and agents, and records that the cluster still needs', false)
     .addOption(waitFlag())
-    .action(
-      action(async (context, kind, ids, { force, wait }) => {
-        const deleted = await context.ops.deleteRecords({ ...splitKind(kind, ids), force });
-        printDeleted(context, deleted);
-        return finishDeletion(context, deleted, wait);
-      }),
-    );
+    .run(async (context, kind, ids, { force, wait }) => {
+      const deleted = await context.ops.deleteRecords({ ...splitKind(kind, ids), force });
+      printDeleted(context, deleted);
+      return finishDeletion(context, deleted, wait);
+    });
 }
 
 /** Returns the exit code of a deletion. With `timeoutMs`, first waits until the instances of the deleted services are gone. */

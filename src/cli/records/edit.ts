@@ -7,7 +7,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Edited, EditTarget } from '#ops/records/edit.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
-import { type Action, splitKind } from '#cli/core/command.ts';
+import { splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Environment } from '#cli/core/options.ts';
@@ -16,19 +16,17 @@ import { visible } from '#platform/terminal.ts';
 import { recordName } from '#cli/output/written.ts';
 
 /** Adds `edit`; the editor is that of VISUAL or EDITOR. */
-export function addEditCommand(program: Command, action: Action, env: Environment): void {
+export function addEditCommand(program: Command, env: Environment): void {
   program
     .command('edit <kind> [id]')
     .description('edit a record in $EDITOR')
     .option('--force', 'also edit records of controllers and agents', false)
     .addOption(allowFlag())
     .addOption(laterFlag())
-    .action(
-      action((context, first, second, { force, ...flags }) => {
-        const { kind, ids } = splitKind(first, second === undefined ? [] : [second]);
-        return edit(context, { kind, id: ids[0], force }, flags, env['VISUAL'] || env['EDITOR'] || 'vi');
-      }),
-    );
+    .run((context, first, second, { force, ...flags }) => {
+      const { kind, ids } = splitKind(first, second === undefined ? [] : [second]);
+      return edit(context, { kind, id: ids[0], force }, flags, env['VISUAL'] || env['EDITOR'] || 'vi');
+    });
 }
 
 async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<void> {

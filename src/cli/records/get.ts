@@ -1,17 +1,17 @@
 // get KIND [ID…]: prints records.
 import type { Command } from '@commander-js/extra-typings';
 import type { Selection } from '#ops/records/get.ts';
-import { type Action, splitKind } from '#cli/core/command.ts';
+import { splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { printRecords } from '#cli/output/view.ts';
 
 /** Adds `get`. */
-export function addGetCommand(program: Command, action: Action): void {
+export function addGetCommand(program: Command): void {
   program
     .command('get <kind> [ids...]')
     .description('print records')
-    .action(action((context, kind, ids) => get(context, splitKind(kind, ids))));
+    .run((context, kind, ids) => get(context, splitKind(kind, ids)));
 }
 
 /** Prints the selected records. JSON and YAML have only their documents, so that `apply` accepts them. */

@@ -1,7 +1,6 @@
 // put KIND [ID] -f FILE|-: writes one record.
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import { writableKind } from '#ops/store/kinds.ts';
-import type { Action } from '#cli/core/command.ts';
 import { allowFlag, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import { exitCodeOf, printWritten } from '#cli/output/written.ts';
 import { readSources } from '#cli/core/sources.ts';
@@ -14,7 +13,7 @@ function revision(value: string): number {
 }
 
 /** Adds `put`. */
-export function addPutCommand(program: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+export function addPutCommand(program: Command, stdin: () => Promise<Uint8Array>): void {
   program
     .command('put <kind> [id]')
     .description('write one record, from a file or stdin')
@@ -23,14 +22,12 @@ export function addPutCommand(program: Command, action: Action, stdin: () => Pro
     .option('--force', 'write the record exactly as given, including fields and kinds of controllers and agents', false)
     .addOption(allowFlag())
     .addOption(laterFlag())
-    .action(
-      action(async (context, name, id, { expect, file, force, ...flags }) => {
-        // Refuses a wrong kind before it waits for stdin.
-        const kind = writableKind(name, force, 'write');
-        const input = { kind, id, expect, force, sources: await readSources(file, stdin) };
-        const written = await withConsent(context, flags, (consent) => context.ops.putRecord({ ...input, ...consent }));
-        printWritten(context, written);
-        return exitCodeOf(written);
-      }),
-    );
+    .run(async (context, name, id, { expect, file, force, ...flags }) => {
+      // Refuses a wrong kind before it waits for stdin.
+      const kind = writableKind(name, force, 'write');
+      const input = { kind, id, expect, force, sources: await readSources(file, stdin) };
+      const written = await withConsent(context, flags, (consent) => context.ops.putRecord({ ...input, ...consent }));
+      printWritten(context, written);
+      return exitCodeOf(written);
+    });
 }

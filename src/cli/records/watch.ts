@@ -4,7 +4,7 @@ import { timestamp } from '#model/core/time.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { kindOf } from '#ops/store/kinds.ts';
 import type { RecordChange } from '#ops/records/watch.ts';
-import { type Action, splitKind } from '#cli/core/command.ts';
+import { splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { recordTable } from '#cli/output/columns.ts';
 import { follow, printEvent, printsData } from '#cli/output/result.ts';
@@ -12,11 +12,11 @@ import { growingTable, viewOf } from '#cli/output/view.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
 /** Adds `watch`. */
-export function addWatchCommand(program: Command, action: Action): void {
+export function addWatchCommand(program: Command): void {
   program
     .command('watch <kind> [ids...]')
     .description('print records, then every change until interrupted')
-    .action(action((context, kind, ids) => watch(context, splitKind(kind, ids))));
+    .run((context, kind, ids) => watch(context, splitKind(kind, ids)));
 }
 
 async function watch(context: Context, selection: Selection): Promise<void> {

@@ -5,7 +5,6 @@ import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { InputOf } from '#ops/types.ts';
 import { shareCount, sharesNeeded } from '#plan/secrets/shares.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { follow, printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
@@ -20,33 +19,31 @@ const afterTheft =
   "The cluster's own keys are replaced. Now set new values, encrypt your manifests again, and let clients trust only the new: photoncloud-ctl tls root\n";
 const backupFollows = 'The controllers write a backup within five minutes. Earlier backups and exports need the previous key.\n';
 
-export function addRotateKeyCommand(secret: Command, action: Action): void {
+export function addRotateKeyCommand(secret: Command): void {
   secret
     .command('rotate-key')
     .description('replace the master key, and encrypt all secrets again')
     .option('--to-disk', 'after cluster seal: keep the new key on the disks of the controllers', false)
     .option(...keyIsLost)
     .option(...keyIsStolen)
-    .action(
-      action(async (context, options) => {
-        const result = await rotate(context, { to_disk: options.toDisk, is_lost: options.keyIsLost, is_stolen: options.keyIsStolen });
-        printText(context, result, () => `the master key is now ${result.key_id}\n`);
-        context.terminal.err(backupFollows);
-      }),
-    );
+    .run(async (context, options) => {
+      const result = await rotate(context, { to_disk: options.toDisk, is_lost: options.keyIsLost, is_stolen: options.keyIsStolen });
+      printText(context, result, () => `the master key is now ${result.key_id}\n`);
+      context.terminal.err(backupFollows);
+    });
 }
 
-export function addSealCommands(cluster: Command, action: Action, stdin: () => Promise<Uint8Array>): void {
+export function addSealCommands(cluster: Command, stdin: () => Promise<Uint8Array>): void {
   cluster
     .command('seal')
     .description(`replace the master key by one that is on no disk, and print its ${shareCount} shares`)
     .option(...keyIsLost)
     .option(...keyIsStolen)
-    .action(action((context, options) => seal(context, options.keyIsLost, options.keyIsStolen)));
+    .run((context, options) => seal(context, options.keyIsLost, options.keyIsStolen));
   cluster
     .command('unseal')
     .description('give shares of the master key to the controllers, at a prompt or on standard input')
-    .action(action((context) => unseal(context, stdin)));
+    .run((context) => unseal(context, stdin));
 }
 
 async function rotate(context: Context, input: InputOf<'rotateKey'>): Promise<{ key_id: string }> {

@@ -13,7 +13,7 @@ import {
 } from '#model/secrets/secrets.ts';
 import type { Effect, ListedVersion } from '#ops/secrets/secrets.ts';
 import { encryptContent } from '#store/secrets/age.ts';
-import { type Action, waitFlag } from '#cli/core/command.ts';
+import { waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import { ageOf } from '#cli/output/columns.ts';
@@ -43,41 +43,37 @@ const commandOn = (secrets: Command, name: string, description: string) =>
   secrets.command(name).description(description).argument('<secret>').addOption(stackFlag());
 
 /** Adds the commands below `secret`. */
-export function addSecretCommands(program: Command, action: Action, host: SecretHost): void {
+export function addSecretCommands(program: Command, host: SecretHost): void {
   const secrets = program.command('secret').description('manage passwords, keys and other secrets of services');
   const command = (name: string, description: string) => commandOn(secrets, name, description);
-  addValueCommands(secrets, action, host);
+  addValueCommands(secrets, host);
   secrets
     .command('list')
     .description('list the secrets, and the services that use them')
     .option('--stack <stack>', 'only those of this stack')
-    .action(
-      action(async (context, { stack }) =>
-        printVersions(context, await context.ops.listSecrets({ stack }), ['NAME', 'STACK'], (one) => [one.name, one.stack ?? '']),
-      ),
+    .run(async (context, { stack }) =>
+      printVersions(context, await context.ops.listSecrets({ stack }), ['NAME', 'STACK'], (one) => [one.name, one.stack ?? '']),
     );
   command('show', 'print the value of a secret; the audit records it')
     .argument('[version]', 'a version from secret history')
-    .action(
-      action(async (context, name, version, { stack }) => {
-        const found = await context.ops.showSecret({ name, stack, version });
-        printResult(context, found, ({ value }) => host.streams.stdout.write(Buffer.from(value, 'base64')));
-      }),
-    );
-  command('history', 'list the versions of a secret, the current one first').action(
-    action(async (context, name, { stack }) => printVersions(context, await context.ops.secretHistory({ name, stack }), [], () => [])),
+    .run(async (context, name, version, { stack }) => {
+      const found = await context.ops.showSecret({ name, stack, version });
+      printResult(context, found, ({ value }) => host.streams.stdout.write(Buffer.from(value, 'base64')));
+    });
+  command('history', 'list the versions of a secret, the current one first').run(async (context, name, { stack }) =>
+    printVersions(context, await context.ops.secretHistory({ name, stack }), [], () => []),
   );
-  command('delete', 'delete a secret with all its versions; refused while a service uses it').action(
-    action(async (context, name, { stack }) => printDeleted(context, await context.ops.deleteSecret({ name, stack }))),
+  command('delete', 'delete a secret with all its versions; refused while a service uses it').run(async (context, name, { stack }) =>
+    printDeleted(context, await context.ops.deleteSecret({ name, stack })),
   );
   secrets
     .command('public-key')
     .description("print the cluster's public key, a recipient for age")
-    .action(action(async (context) => printText(context, await context.ops.readPublicKey(), ({ public_key: key }) => `${key}\n`)));
-  addRotateKeyCommand(secrets, action);
+    .run(async (context) => printText(context, await context.ops.readPublicKey(), ({ public_key: key }) => `${key}\n`));
+  addRotateKeyCommand(secrets);
 }
 
-function addValueCommands(secrets: Command, action: Action, host: SecretHost): void {
+function addValueCommands(secrets: Command, host: SecretHost): void {
   const command = (name: string, description: string) =>
     commandOn(secrets, name, description)
       .option('--from-file <file>', 'read the value from a file, or from stdin with -')
@@ -91,32 +87,26 @@ function addValueCommands(secrets: Command, action: Action, host: SecretHost): v
     command(verb, description)
       .addOption(allowFlag())
       .addOption(waitFlag())
-      .action(
-        action(async (context, name, { allowHostAccess, stack, wait, ...source }, { args }) => {
-          const { value } = await readContent(context, host, { ...source, args, name, stack });
-          const written = await withConsent(context, { allowHostAccess }, (consent) =>
-            context.ops.setSecret({ name, stack, value: value.toString('base64'), isNew: verb === 'create', ...consent }),
-          );
-          const lines = written.flatMap((one) =>
-            one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`,
-          );
-          printText(context, written, () => lines.map((line) => `${visible(line)}\n`).join(''));
-          printWriteErrors(context.terminal, written);
-          return finishWrite(context, written, wait);
-        }),
-      );
-  command('encrypt', 'print a manifest of a secret that only the controllers can decrypt').action(
-    action(async (context, name, source, { args }) => {
-      const content = await readContent(context, host, { ...source, args, name });
-      // The ciphertext has the limit of a value, and is a little longer.
-      const largest = largestSecretBytes - 1024;
-      if (content.value.length > largest)
-        throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, { expected: `at most ${largest}` });
-      const encrypted = await encryptContent(content, (await context.ops.readPublicKey()).public_key);
-      const document = { kind: 'Secret', name: content.name, stack: stackOfScope(content.scope), encrypted };
-      printText(context, document, () => `---\n${renderData('yaml', document)}`);
-    }),
-  );
+      .run(async (context, name, { allowHostAccess, stack, wait, ...source }, { args }) => {
+        const { value } = await readContent(context, host, { ...source, args, name, stack });
+        const written = await withConsent(context, { allowHostAccess }, (consent) =>
+          context.ops.setSecret({ name, stack, value: value.toString('base64'), isNew: verb === 'create', ...consent }),
+        );
+        const lines = written.flatMap((one) => (one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`));
+        printText(context, written, () => lines.map((line) => `${visible(line)}\n`).join(''));
+        printWriteErrors(context.terminal, written);
+        return finishWrite(context, written, wait);
+      });
+  command('encrypt', 'print a manifest of a secret that only the controllers can decrypt').run(async (context, name, source, { args }) => {
+    const content = await readContent(context, host, { ...source, args, name });
+    // The ciphertext has the limit of a value, and is a little longer.
+    const largest = largestSecretBytes - 1024;
+    if (content.value.length > largest)
+      throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, { expected: `at most ${largest}` });
+    const encrypted = await encryptContent(content, (await context.ops.readPublicKey()).public_key);
+    const document = { kind: 'Secret', name: content.name, stack: stackOfScope(content.scope), encrypted };
+    printText(context, document, () => `---\n${renderData('yaml', document)}`);
+  });
 }
 
 async function readContent(

@@ -18,12 +18,8 @@ export function composeOptions<Arguments extends unknown[]>(command: Command<Arg
     .option('--profile <name>', 'also use the services of this profile; may be given more than once', collect);
 }
 
-/** Adds the commands below `compose`, which need no store. `ran` gets the exit code. */
-export function addComposeCommands(
-  program: Command,
-  { env, terminal }: { env: Environment; terminal: Terminal },
-  ran: (code: number) => void,
-): void {
+/** Adds the commands below `compose`, which need no store.  */
+export function addComposeCommands(program: Command, { env, terminal }: { env: Environment; terminal: Terminal }): void {
   const compose = program.command('compose').description('use compose files');
   composeOptions(compose.command('convert').description('print the records for compose files, for apply; needs no store'))
     .option('--stack <name>', 'print the records of this stack, with the names that stack deploy gives them')
@@ -33,13 +29,13 @@ export function addComposeCommands(
         'also print the policies that let the services call each other in a cluster of this environment',
       ).choices(['dev', 'stg', 'prod', 'test'] as const),
     )
-    .action(async ({ environment, stack, ...flags }) => {
+    .runAlone(async ({ environment, stack, ...flags }) => {
       // Loaded on demand: the schema of compose files is large.
       const [{ collectBundle }, { convertBundle }] = await Promise.all([import('./compose-bundle.ts'), import('#ops/stacks/convert.ts')]);
       const bundle = await collectBundle(flags, env, stack);
       const documents = await followCompose(terminal, convertBundle({}, { bundle, environment, stack }));
       const { output = 'table' }: GlobalFlags = program.opts();
       if (documents) printResult({ output, terminal }, documents, () => terminal.out(renderData('yaml', documents)));
-      ran(documents ? exitCodes.done : exitCodes.invalid);
+      return documents ? exitCodes.done : exitCodes.invalid;
     });
 }

@@ -2,7 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
-import { type Action, waitFlag } from '#cli/core/command.ts';
+import { waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import { follow, printResult } from '#cli/output/result.ts';
@@ -17,51 +17,42 @@ const verbs = [
 ] as const;
 
 /** Adds these commands below `stack`. */
-export function addStackControl(stacks: Command, action: Action): void {
+export function addStackControl(stacks: Command): void {
   for (const [name, description, operation, done, already] of verbs)
     stacks
       .command(`${name} <stack> [service...]`)
       .description(description)
       .addOption(waitFlag())
-      .action(
-        action(async (context, stack, services, { wait }) => {
-          const results = await shown(context, context.ops[operation]({ stack, services }));
-          return finishChanges(context, results, ({ changed }) => (changed ? done : already), wait);
-        }),
-      );
+      .run(async (context, stack, services, { wait }) => {
+        const results = await shown(context, context.ops[operation]({ stack, services }));
+        return finishChanges(context, results, ({ changed }) => (changed ? done : already), wait);
+      });
   stacks
     .command('rollback <stack>')
     .description('return the services that the last deployment updated to their previous revisions')
     .addOption(allowFlag())
     .addOption(waitFlag())
-    .action(
-      action(async (context, stack, { wait, ...flags }) => {
-        const results = await withConsent(context, { ...flags, isStored: true }, (consent) =>
-          shown(context, context.ops.rollbackStack({ stack, ...consent })),
-        );
-        return finishChanges(context, results, describeUndone, wait);
-      }),
-    );
-  logOptions(stacks.command('logs <stack> [service...]').description('print the output of a stack, merged by time')).action(
-    action(async (context, stack, services, options) => {
+    .run(async (context, stack, { wait, ...flags }) => {
+      const results = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+        shown(context, context.ops.rollbackStack({ stack, ...consent })),
+      );
+      return finishChanges(context, results, describeUndone, wait);
+    });
+  logOptions(stacks.command('logs <stack> [service...]').description('print the output of a stack, merged by time')).run(
+    async (context, stack, services, options) => {
       const subjects = (await shown(context, context.ops.selectServices({ stack, services }))).map(({ name }) => `service/${name}`);
       return logs(context, subjects, options);
-    }),
+    },
   );
   stacks
     .command('env <stack> [service...]')
     .description('print the variables of a stack with their values; needs the role deployer, and is audited')
-    .action(
-      action(async (context, stack, services) => {
-        printResult(context, await shown(context, context.ops.stackVariables({ stack, services })), (found) => {
-          const lines = found.flatMap(({ service, variables }) => [
-            `# ${service}`,
-            ...Object.entries(variables).map((one) => one.join('=')),
-          ]);
-          for (const line of lines) context.terminal.out(`${escapeInvisible(line)}\n`);
-        });
-      }),
-    );
+    .run(async (context, stack, services) => {
+      printResult(context, await shown(context, context.ops.stackVariables({ stack, services })), (found) => {
+        const lines = found.flatMap(({ service, variables }) => [`# ${service}`, ...Object.entries(variables).map((one) => one.join('='))]);
+        for (const line of lines) context.terminal.out(`${escapeInvisible(line)}\n`);
+      });
+    });
 }
 
 function shown<R>({ terminal }: Context, operation: AsyncGenerator<MessageEvent, R>): Promise<R> {

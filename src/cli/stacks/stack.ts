@@ -5,7 +5,7 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
-import { type Action, collect, waitFlag } from '#cli/core/command.ts';
+import { collect, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import { withLocalDocker } from '#cli/images/local-docker.ts';
@@ -31,7 +31,7 @@ const otherNames = {
 };
 
 /** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
-export function addStackCommands(program: Command, action: Action, env: Environment): void {
+export function addStackCommands(program: Command, env: Environment): void {
   const stacks = program.command('stack').description('deploy compose files, and manage what they started');
   composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
     .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
@@ -43,32 +43,30 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .addOption(allowFlag())
     .addOption(laterFlag())
     .addOption(waitFlag())
-    .action(
-      action(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
-        const { keepImages } = flags;
-        const { collectBundle } = await import('./compose-bundle.ts');
-        const { localDirectories } = await import('./local-directories.ts');
-        const directories = localDirectories(env);
-        return withLocalDocker(env, context.signal, async (docker) => {
-          const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
-          const input = { stack, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn };
-          if (dryRun) return preview(context, input, { directories });
-          const ports = { directories, findImage: docker.find };
-          const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
-          return deploy(context, stack, run, { allowHostAccess, laterRevisions, timeoutMs: wait });
-        });
-      }),
-    );
-  addPull(stacks, action);
+    .run(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
+      const { keepImages } = flags;
+      const { collectBundle } = await import('./compose-bundle.ts');
+      const { localDirectories } = await import('./local-directories.ts');
+      const directories = localDirectories(env);
+      return withLocalDocker(env, context.signal, async (docker) => {
+        const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
+        const input = { stack, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn };
+        if (dryRun) return preview(context, input, { directories });
+        const ports = { directories, findImage: docker.find };
+        const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
+        return deploy(context, stack, run, { allowHostAccess, laterRevisions, timeoutMs: wait });
+      });
+    });
+  addPull(stacks);
   stacks
     .command('list')
     .description('list all stacks')
-    .action(action((context) => list(context)));
+    .run((context) => list(context));
   stacks
     .command('status <stack>')
     .description('show the services of a stack, and what they wait for')
-    .action(action((context, stack) => status(context, stack)));
-  addStackControl(stacks, action);
+    .run((context, stack) => status(context, stack));
+  addStackControl(stacks);
   for (const [theirs, ours] of Object.entries(otherNames))
     stacks
       .command(`${theirs} [words...]`, { hidden: true })
@@ -81,29 +79,25 @@ export function addStackCommands(program: Command, action: Action, env: Environm
     .description('stop and delete the services of a stack; the data in their volumes stays')
     .option('--force', 'confirm the deletion; without it, the command only shows what it would delete', false)
     .addOption(waitFlag())
-    .action(
-      action(async (context, stack, { force, wait }) => {
-        const { terminal } = progressContext(context);
-        const records = await follow(context.ops.deleteStack({ stack, force }), (event) => printStackEvent(terminal, event));
-        printResult(context, records, () => undefined);
-        const deleted = records.filter((one) => one.action !== 'kept');
-        return finishDeletion(context, deleted, wait);
-      }),
-    );
+    .run(async (context, stack, { force, wait }) => {
+      const { terminal } = progressContext(context);
+      const records = await follow(context.ops.deleteStack({ stack, force }), (event) => printStackEvent(terminal, event));
+      printResult(context, records, () => undefined);
+      const deleted = records.filter((one) => one.action !== 'kept');
+      return finishDeletion(context, deleted, wait);
+    });
 }
 
-function addPull(stacks: Command, action: Action): void {
+function addPull(stacks: Command): void {
   stacks
     .command('pull <stack> [service...]')
     .description('update services to the images that their tags name now, also databases and services with a grant')
     .addOption(allowFlag())
     .addOption(waitFlag())
-    .action(
-      action((context, stack, services, { wait, ...flags }) => {
-        const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
-        return deploy(context, stack, run, { ...flags, isStored: true, timeoutMs: wait });
-      }),
-    );
+    .run((context, stack, services, { wait, ...flags }) => {
+      const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
+      return deploy(context, stack, run, { ...flags, isStored: true, timeoutMs: wait });
+    });
 }
 
 async function preview(context: Context, input: DeployInput, ports: Ports): Promise<number> {

@@ -3,16 +3,16 @@ import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-
 import { PhotonError } from '#model/core/errors.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { CaSource } from '#install/store/certificates.ts';
-import { type DirectAction, durationFlag, type StoreAction } from '#cli/core/command.ts';
+import { durationFlag } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { copyStore, printExport, printSummary } from './transfer.ts';
 import { type DirectRole, directRoles } from '#plan/access/access-roles.ts';
 
 /** Adds `store`. Loads its commands on demand: they need the etcd client, which is most of ctl's code and not needed for --help. */
-export function addStoreCommands(program: Command, action: DirectAction, storeAction: StoreAction, env: Environment): void {
+export function addStoreCommands(program: Command, env: Environment): void {
   const store = program.command('store').description('secure, back up, move and maintain the store');
-  addMovingCommands(store, storeAction);
-  addUpkeepCommands(store, storeAction);
+  addMovingCommands(store);
+  addUpkeepCommands(store);
   caOptions(
     store
       .command('secure')
@@ -21,13 +21,11 @@ export function addStoreCommands(program: Command, action: DirectAction, storeAc
     .option('--out <dir>', 'directory for the files of the etcd members', './etcd-tls')
     .option('--member-dir <dir>', 'directory of these files on the machines of the store (default for etcd: /etc/etcd/tls)')
     .option('--dry-run', 'show the changes, write nothing', false)
-    .action(
-      action(async (context, { out, memberDir, dryRun, ...options }) => {
-        const { secureStore } = await import('./secure.ts');
-        const ca = await sourceOf(options, env);
-        return secureStore(context, { ca, out, memberDir, dryRun });
-      }),
-    );
+    .runDirect(async (context, { out, memberDir, dryRun, ...options }) => {
+      const { secureStore } = await import('./secure.ts');
+      const ca = await sourceOf(options, env);
+      return secureStore(context, { ca, out, memberDir, dryRun });
+    });
   caOptions(
     store
       .command('credentials')
@@ -39,12 +37,10 @@ export function addStoreCommands(program: Command, action: DirectAction, storeAc
     .addOption(new Option('--role <role>', 'operator or admin (default: the current role, or operator)').argParser(parseDirectRole))
     .option('--revoke', 'remove the access of this person', false)
     .option('--list', 'list all people with their roles, and change nothing', false)
-    .action(
-      action(async (context, { ttl, ...options }) => {
-        const { storeCredentials } = await import('./credentials.ts');
-        return storeCredentials(context, { ...options, ca: await sourceOf(options, env), lifetimeMs: ttl });
-      }),
-    );
+    .runDirect(async (context, { ttl, ...options }) => {
+      const { storeCredentials } = await import('./credentials.ts');
+      return storeCredentials(context, { ...options, ca: await sourceOf(options, env), lifetimeMs: ttl });
+    });
 }
 
 function parseDirectRole(text: string): DirectRole {
@@ -56,21 +52,19 @@ function parseDirectRole(text: string): DirectRole {
   });
 }
 
-function addMovingCommands(store: Command, action: StoreAction): void {
+function addMovingCommands(store: Command): void {
   const moving = () => import('#install/store/export-import.ts');
   const force = '--force';
   store
     .command('export <path>')
     .description('write all keys to a file, or to a directory in which each record is a file')
-    .action(action(async (context, path) => printExport(context, path, await (await moving()).exportStore(context.connection, path))));
+    .runOnStore(async (context, path) => printExport(context, path, await (await moving()).exportStore(context.connection, path)));
   store
     .command('import <path>')
     .description('restore an export into an empty store')
     .option(force, 'also write into a store that has keys', false)
-    .action(
-      action(async (context, path, { force }) =>
-        printSummary(context, `written to ${context.endpoints.join(', ')}`, await (await moving()).importStore(context, path, force)),
-      ),
+    .runOnStore(async (context, path, { force }) =>
+      printSummary(context, `written to ${context.endpoints.join(', ')}`, await (await moving()).importStore(context, path, force)),
     );
   store
     .command('copy')
@@ -78,24 +72,24 @@ function addMovingCommands(store: Command, action: StoreAction): void {
     .option('--from <urls>', 'endpoints of the source (default: the store in use)')
     .requiredOption('--to <urls>', 'endpoints of the target')
     .option(force, 'also write into a store that has keys', false)
-    .action(action((context, options) => copyStore(context, options)));
+    .runOnStore((context, options) => copyStore(context, options));
 }
 
-function addUpkeepCommands(store: Command, action: StoreAction): void {
+function addUpkeepCommands(store: Command): void {
   const loadMaintenance = () => import('./maintenance.ts');
   store
     .command('status')
     .description('show version, size and state of each endpoint')
-    .action(action(async (context) => (await loadMaintenance()).storeStatus(context)));
+    .runOnStore(async (context) => (await loadMaintenance()).storeStatus(context));
   store
     .command('compact')
     .description('delete the history before a revision (default: all history)')
     .argument('[revision]', 'revision, as store status prints it', parseRevision)
-    .action(action(async (context, revision) => (await loadMaintenance()).compactStore(context, revision)));
+    .runOnStore(async (context, revision) => (await loadMaintenance()).compactStore(context, revision));
   store
     .command('defrag')
     .description('return free space to the disk, one endpoint after another')
-    .action(action(async (context) => (await loadMaintenance()).defragmentStore(context)));
+    .runOnStore(async (context) => (await loadMaintenance()).defragmentStore(context));
 }
 
 function parseRevision(text: string): number {

@@ -5,7 +5,6 @@ import { bytesText } from '#model/core/bytes.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { VolumeEvent } from '#ops/volumes/read.ts';
 import type { VolumeRow } from '#plan/explain/usage/volume-rows.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
@@ -15,72 +14,62 @@ import { paint, visible } from '#platform/terminal.ts';
 import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 import { addMoveCommands } from '#cli/moves/volume-move.ts';
 
-export function addVolumeCommands(program: Command, action: Action): void {
+export function addVolumeCommands(program: Command): void {
   const volume = program
     .command('volume')
     .description('show volumes with their size and services, move or release them, and delete their data');
   volume
     .command('list')
     .description('list the volumes of all nodes')
-    .action(action((context) => print(context, context.ops.listVolumes(), (rows) => tableOf(rows, context))));
+    .run((context) => print(context, context.ops.listVolumes(), (rows) => tableOf(rows, context)));
   volume
     .command('show <name>')
     .description('show where a volume has data, and what uses it')
-    .action(
-      action((context, name) =>
-        print(context, context.ops.showVolume({ name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
-      ),
+    .run((context, name) =>
+      print(context, context.ops.showVolume({ name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
     );
-  addMoveCommands(volume, action);
+  addMoveCommands(volume);
   volume
     .command('bind <slot> <node>')
     .description('let SERVICE/SLOT start on a node with data that no record names, as after a restore')
-    .action(
-      action(async (context, slot, node) => {
-        printText(context, await context.ops.bindVolume({ slot, node }), () => `volume/${slot} bound to ${node}\n`);
-      }),
-    );
+    .run(async (context, slot, node) => {
+      printText(context, await context.ops.bindVolume({ slot, node }), () => `volume/${slot} bound to ${node}\n`);
+    });
   volume
     .command('release <slots...>')
     .description('let the next instance of each SERVICE/SLOT start on any node, without its data; the data stays')
-    .action(
-      action(async (context, slots) => {
-        const released = await context.ops.releaseVolumes({ slots });
-        printDeleted(context, released);
-        return exitCodeOf(released);
-      }),
-    );
+    .run(async (context, slots) => {
+      const released = await context.ops.releaseVolumes({ slots });
+      printDeleted(context, released);
+      return exitCodeOf(released);
+    });
   volume
     .command('start-empty <slots>')
     .description('start without the missing data of SERVICE, SERVICE/SLOT, or a PATH from install --restore; deletes no file')
-    .action(
-      action(async (context, slots) => {
-        printResult(context, await context.ops.startEmpty({ slots }), ({ last_backup: last, node_id: node, volumes }) => {
+    .run(async (context, slots) => {
+      printResult(context, await context.ops.startEmpty({ slots }), ({ last_backup: last, node_id: node, volumes }) => {
+        context.terminal.out(
+          `${slots.startsWith('/') ? 'services' : slots} may start on ${node} with the files that are now in ${visible(volumes.join(', '))}, if any\n`,
+        );
+        if (last !== undefined)
           context.terminal.out(
-            `${slots.startsWith('/') ? 'services' : slots} may start on ${node} with the files that are now in ${visible(volumes.join(', '))}, if any\n`,
+            `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
           );
-          if (last !== undefined)
-            context.terminal.out(
-              `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
-            );
-        });
-      }),
-    );
+      });
+    });
   volume
     .command('delete <name>')
     .description('delete a volume with its data; refused while a service uses it')
     .option('--node <node>', 'only on this node')
     .option('--force', 'confirm that the data is deleted for good', false)
-    .action(
-      action(async (context, name, { force, node }) => {
-        // Agents report no progress of a deletion.
-        const notice = context.clock.after(5000, () => context.terminal.err('waiting for the nodes; a large volume takes minutes\n'));
-        const deleting = context.ops.deleteVolume({ name, node, force }).finally(() => notice.cancel());
-        printResult(context, await deleting, (deleted) => {
-          for (const { node_id: id } of deleted) context.terminal.out(`volume ${name} on ${id} deleted\n`);
-        });
-      }),
-    );
+    .run(async (context, name, { force, node }) => {
+      // Agents report no progress of a deletion.
+      const notice = context.clock.after(5000, () => context.terminal.err('waiting for the nodes; a large volume takes minutes\n'));
+      const deleting = context.ops.deleteVolume({ name, node, force }).finally(() => notice.cancel());
+      printResult(context, await deleting, (deleted) => {
+        for (const { node_id: id } of deleted) context.terminal.out(`volume ${name} on ${id} deleted\n`);
+      });
+    });
 }
 
 function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Context): string {

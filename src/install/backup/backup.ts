@@ -72,17 +72,8 @@ async function fetchBackup(context: InstallContext, file: string, { env, sshUser
   const shell = await openNodeShell({ ...context, env }, node, sshUser);
   try {
     context.terminal.err(`reading the store on node/${node.node_id}\n`);
-    const flags = [
-      '--config',
-      '/dev/null',
-      '--cluster',
-      context.clusterId,
-      '--endpoints',
-      context.endpoints.join(),
-      '--ca-dir',
-      installPaths.ca,
-      ...(target === undefined ? [] : ['--target', target]),
-    ];
+    const store = ['--config', '/dev/null', '--cluster', context.clusterId, '--endpoints', context.endpoints.join()];
+    const flags = [...store, '--ca-dir', installPaths.ca, ...(target === undefined ? [] : ['--target', target])];
     const output = await shell.run(`set -e; dir=$(mktemp -d); trap 'rm -r "$dir"' EXIT
       photoncloud-ctl cluster backup "$dir/backup" ${flags.map(quote).join(' ')} -o json; echo; base64 -w0 "$dir/backup"`);
     // A login script may print lines first.

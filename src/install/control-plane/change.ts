@@ -24,7 +24,7 @@ import { type Destinations, verifiedNodes } from '#install/ssh/destinations.ts';
 import { visible } from '#platform/terminal.ts';
 import { Machines, noNode } from './machines.ts';
 import { namesIn, type Shared } from './member-files.ts';
-import type { InstallContext } from '#install/context.ts';
+import { closingAfter, type InstallContext } from '#install/context.ts';
 
 export interface ChangeOptions {
   sshUser?: string;
@@ -199,8 +199,7 @@ async function controllerHosts(context: InstallContext): Promise<string[]> {
 /** Waits for the controllers of the `running` members, and lists the members. */
 async function report(context: InstallContext, running: readonly string[]): Promise<ControlPlane> {
   // After a change of the CA or of the members, the operator's connection may no longer work.
-  const now = context.over({ ...context.connection, endpoints: running.map(clientUrl) });
-  try {
+  return closingAfter(context.over({ ...context.connection, endpoints: running.map(clientUrl) }), async (now) => {
     await controllerHosts(now).catch((thrown: unknown) => {
       const next = `The change is complete. If the CA was replaced, get a new certificate: ${rotation}`;
       throw new PhotonError('store_unreachable', asPhotonError(thrown).describe(), { next });
@@ -210,11 +209,8 @@ async function report(context: InstallContext, running: readonly string[]): Prom
       return running.every((ip) => hosts.includes(ip)) || undefined;
     });
     await context.learnEndpoints?.(now);
-    return await readControlPlane(now);
-  } finally {
-    await now.audit.close();
-    await now.store.close();
-  }
+    return readControlPlane(now);
+  });
 }
 
 /** Returns the members, each with the state of its store and its controller. */

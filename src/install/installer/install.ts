@@ -12,10 +12,8 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import { installPaths, installPorts, type UnitProgram, unitPrograms, unitUsers, wireguardUnit } from '#model/install/installation.ts';
-import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
+import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { timestamp } from '#model/core/time.ts';
-import { validateRecord } from '#model/validation/validate.ts';
-import { describeProblem } from '#model/core/problem.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import type { Finding, Trouble } from '#plan/core/finding.ts';
@@ -36,7 +34,7 @@ import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { InstallHost } from '#install/context.ts';
 import { tryTool, readMachine } from '#install/machine/facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd, createUsers } from '#install/machine/machine.ts';
-import { type KnownSettings, knownSettings } from '#install/machine/readiness.ts';
+import { agentPaths, knownSettings, type KnownSettings } from '#install/machine/readiness.ts';
 import {
   type FoundBackup,
   openBackup,
@@ -52,6 +50,7 @@ import { apiInMesh, type MeshPlace } from '#plan/install/wireguard.ts';
 import { firstAddressOf } from '#plan/network/wireguard/addresses.ts';
 import { readUnitState } from '#platform/system/systemd.ts';
 import { readWireguardFacts } from '#platform/system/wireguard.ts';
+import { checkedMeta } from '#ops/store/change.ts';
 
 export interface InstallOptions extends RestoreOptions {
   /** The id of a new cluster. */
@@ -188,11 +187,7 @@ async function clusterOf(options: InstallOptions, restored: BackupHead | undefin
     ...(options.allowFrom && { operator_networks: options.allowFrom }),
     ...(place && { network: 'wireguard', wireguard_range: place.range }),
   };
-  const checked = validateRecord('cluster', meta, { unknownFields: 'refuse' });
-  if (!checked.ok)
-    throw new PhotonError('invalid_argument', checked.problems.map(describeProblem).join('; '), {
-      where: '--cluster, --allow-from, --service-range and --wireguard-range',
-    });
+  checkedMeta(meta, '--cluster, --allow-from, --service-range and --wireguard-range');
   return { clusterId, endpoints: [`https://${ip}:${installPorts.store}`], ip, mesh: await meshAt(place) };
 }
 
@@ -273,7 +268,7 @@ const controllerUser = unitPrograms['photoncloud-controller'].user;
 
 async function readClusterFiles({ clusterId, user }: Installation): Promise<ClusterFiles> {
   const ca = await stat(installPaths.ca).catch(() => undefined);
-  const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
+  const paths = await agentPaths();
   const ownsCa = String(ca?.uid) === (await tryTool('id', '-u', controllerUser))?.trim();
   const mayEnter = ((await stat(installPaths.settings).catch(() => undefined))?.mode ?? 0) & 0o001;
   return {
@@ -283,7 +278,7 @@ async function readClusterFiles({ clusterId, user }: Installation): Promise<Clus
     hasStore: (await diskFiles.list(installPaths.store)).length > 0,
     hasRecoveryKey: existsSync(recoveryFileIn(installPaths.ca)),
     hasUnfinishedStore: existsSync(unfinishedStore),
-    hasJoined: typeof dataDir === 'string' && (await isIdentity(pathsOf(dataDir).identity)),
+    hasJoined: paths !== undefined && (await isIdentity(paths.identity)),
     hasUsers: ownsCa && mayEnter !== 0 && (await tryTool('getent', 'passwd', ...unitUsers)) !== undefined,
     ...(user && !(await hasAccess(user, clusterId)) && { userWithoutAccess: user.name }),
   };
@@ -354,19 +349,10 @@ async function createCluster(
     for (const name of await diskFiles.list(unfinishedStore)) await rm(join(unfinishedStore, name), { recursive: true });
   }
   makeDirectory(unfinishedStore);
-  const flags = [
-    '--environment',
-    environment ?? defaultEnvironment,
-    '--service-range',
-    serviceRange,
-    ...(mesh ? ['--wireguard-range', mesh.place.range] : []),
-    ...(allowFrom ? ['--allow-from', ...allowFrom] : []),
-    '--store-dir',
-    unfinishedStore,
-    '--write-config',
-    installPaths.config,
-  ];
-  await runAsAdmin(host, ['--endpoints', endpoints.join(), '--cluster', clusterId, 'init', ...flags]);
+  const settings = ['--environment', environment ?? defaultEnvironment, '--service-range', serviceRange];
+  const network = [...(mesh ? ['--wireguard-range', mesh.place.range] : []), ...(allowFrom ? ['--allow-from', ...allowFrom] : [])];
+  const files = ['--store-dir', unfinishedStore, '--write-config', installPaths.config];
+  await runAsAdmin(host, ['--endpoints', endpoints.join(), '--cluster', clusterId, 'init', ...settings, ...network, ...files]);
   await rename(unfinishedStore, installPaths.store);
 }
 
@@ -391,15 +377,12 @@ async function ownNode(host: InstallHost): Promise<Node | undefined> {
 }
 
 async function joinOwnCluster({ host, ip, isIngress, mesh }: Installation): Promise<void> {
-  const {
-    ca_fingerprint: fingerprint,
-    controllers,
-    token,
-  } = await insist(host.signal, 'the controller', async () => {
+  const created = await insist(host.signal, 'the controller', async () => {
     const known = await ownNode(host);
     const node = known ? ['--node', known.node_id, '--replace'] : isIngress ? ['--roles', 'ingress'] : [];
     return runAsAdmin<CreatedToken>(host, ['node', 'token', 'create', ...node]);
   });
+  const { ca_fingerprint: fingerprint, controllers, token } = created;
   // A machine may not reach its own address outside the mesh.
   const apis = mesh ? [`https://${ip}:${installPorts.controller}`] : controllers;
   const args = ['join', ...apis, '--ca-fingerprint', fingerprint, '--ip', mesh?.place.endpoint ?? ip, '--no-start'];

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { release } from 'node:os';
 import { basename } from 'node:path';
 import { parse } from 'smol-toml';
@@ -78,13 +78,15 @@ async function readNode(): Promise<MachineFacts['node']> {
     // The agent reports that when it starts.
     return undefined;
   }
-  const socket = connect(pathsOf(settings.data_dir ?? defaultDataDir).caddySocket);
-  const servesRoutes = await once(socket, 'connect').then(
-    () => true,
-    () => false,
-  );
-  socket.destroy();
+  const servesRoutes = await isAccepted(connect(pathsOf(settings.data_dir ?? defaultDataDir).caddySocket));
   return { networkPool: settings.docker?.network_pool ?? defaultNetworkPool, servesRoutes };
+}
+
+/** Checks whether a new connection is accepted, and ends it. */
+export async function isAccepted(socket: Socket): Promise<boolean> {
+  const [connecting] = await Promise.allSettled([once(socket, 'connect')]);
+  socket.destroy();
+  return connecting.status === 'fulfilled';
 }
 
 async function isRunning(program: UnitProgram): Promise<boolean> {

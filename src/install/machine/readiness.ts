@@ -15,6 +15,7 @@ import { currentRelease, type Release, releaseOfProcess } from '#platform/system
 import { readUnitState, systemctl } from '#platform/system/systemd.ts';
 import { visible } from '#platform/terminal.ts';
 import { oldestFormat } from '#model/store/format.ts';
+import { parseJson } from '#model/core/json.ts';
 
 /** The store has no such page by default: the others are ready only if it answers. */
 const healthPorts: Partial<Record<UnitProgram, number>> = {
@@ -60,18 +61,14 @@ export async function askReadiness(program: UnitProgram): Promise<string | undef
 }
 
 /** Returns the paths of this machine's agent; undefined without one. */
-async function agentPaths(): Promise<ReturnType<typeof pathsOf> | undefined> {
+export async function agentPaths(): Promise<ReturnType<typeof pathsOf> | undefined> {
   const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   return typeof dataDir === 'string' ? pathsOf(dataDir) : undefined;
 }
 
 /** Reads a state file. As for the agent, an unreadable one counts as missing. */
 async function readState<T>(file: string): Promise<T | undefined> {
-  try {
-    return JSON.parse((await diskFiles.read(file)) ?? '') as T;
-  } catch {
-    return undefined;
-  }
+  return parseJson(await diskFiles.read(file).catch(() => undefined)) as T | undefined;
 }
 
 type ProcessState = Partial<Pick<ObservedProcess, 'pid' | 'spec' | 'startTime'>>;

@@ -1,10 +1,8 @@
 // The place of this machine in the WireGuard mesh of its cluster.
-import { existsSync } from 'node:fs';
 import { installPaths, wireguardUnit } from '#model/install/installation.ts';
-import { type AgentPaths, defaultConfigFile, defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
+import { type AgentPaths, defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
 import type { MeshPlace } from '#plan/install/wireguard.ts';
 import { firstWireguardState, type WireguardState } from '#plan/network/wireguard/interface.ts';
-import { readTable } from '#platform/config.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { startUnit } from '#platform/system/release.ts';
 import {
@@ -19,10 +17,10 @@ import type { Peer } from '#model/core/generated.ts';
 import { byAddress } from '#plan/network/wireguard/addresses.ts';
 import { systemctl } from '#platform/system/systemd.ts';
 import { runProgram } from '#platform/system/exec.ts';
+import { agentPaths } from './readiness.ts';
 
 async function ownPaths(): Promise<AgentPaths> {
-  const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
-  return pathsOf(typeof dataDir === 'string' ? dataDir : defaultDataDir);
+  return (await agentPaths()) ?? pathsOf(defaultDataDir);
 }
 
 /** Reads this machine's mesh; undefined if it is in none. Throws `invalid_config`. */

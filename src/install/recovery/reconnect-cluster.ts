@@ -10,7 +10,7 @@ import { openNodeShell } from '#install/ssh/destinations.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
 import { visible } from '#platform/terminal.ts';
 import { readRecords } from '#ops/store/read.ts';
-import type { InstallContext } from '#install/context.ts';
+import { closingAfter, type InstallContext } from '#install/context.ts';
 
 interface ReconnectOptions {
   ip?: string;
@@ -43,16 +43,12 @@ export async function reconnect(before: InstallContext, hosts: readonly string[]
   terminal.err(`connecting the first machine's programs at ${ip}\n`);
   const first = await runStep(await openShell(before, destination), clusterId, `${ip} --first`);
   const endpoints = [clientUrl(ip)];
-  const context = before.over({ ...connection, endpoints });
-  try {
+  return closingAfter(before.over({ ...connection, endpoints }), async (context) => {
     // This also shows that the person's certificate works there.
     await setNodeAddress(context, { node: first.node_id, ip });
     await changeSettings(configFile, clusterId, { cluster: { endpoints } });
-    return await reconnectNodes(context, hosts, { ...options, ip, first });
-  } finally {
-    await context.audit.close();
-    await context.store.close();
-  }
+    return reconnectNodes(context, hosts, { ...options, ip, first });
+  });
 }
 
 const stepOf = (clusterId: string, args: string): string => `photoncloud-ctl --cluster ${quote(clusterId)} machine reconnect ${args}`;
@@ -79,10 +75,8 @@ async function reconnectNodes(
   const args = peers.has(ip) ? `${ip} --peer ${quote(JSON.stringify(peers.get(ip)))}` : ip;
   const targets: Target[] = [
     ...others.map((node) => {
-      const [at, outside] = [
-        (host: string) => openNodeShell({ ...context, env }, { ...node, ip: host }, sshUser),
-        peers.get(node.ip)?.endpoint,
-      ];
+      const at = (host: string) => openNodeShell({ ...context, env }, { ...node, ip: host }, sshUser);
+      const outside = peers.get(node.ip)?.endpoint;
       // A WireGuard mesh leads there only once the node knows this machine's key.
       const open = () => (outside === undefined ? at(node.ip) : at(outside).catch(() => at(node.ip)));
       return { name: `node/${node.node_id}`, nodeId: node.node_id, open };

@@ -4,10 +4,8 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { count } from '#model/core/count.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
-import { keyOf } from '#model/core/keys.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { type NewBackupTarget, addBackupTarget } from '#ops/backups/targets.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
@@ -36,10 +34,11 @@ import {
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { visible } from '#platform/terminal.ts';
 import { adminEnvironment, insist } from '#install/machine/admin.ts';
-import type { InstallHost, InstallContext } from '#install/context.ts';
+import { closingAfter, type InstallContext, type InstallHost } from '#install/context.ts';
 import { type FoundBackup, readUnfinished, runningAmong, saveUnfinished, type Unfinished } from './restore.ts';
 import { deleteNode } from '#ops/nodes/delete.ts';
 import { confirmRestore } from '#ops/install/restore.ts';
+import { mirroredEntry } from '#ops/store/mirrored-records.ts';
 
 const servicesMs = 600_000;
 const writesAtOnce = 20;
@@ -55,13 +54,7 @@ function hasOwnFiles(directory: string, mounts: ReadonlySet<string>): boolean {
 }
 
 async function withCluster<T>(host: InstallHost, use: (context: InstallContext) => Promise<T>): Promise<T> {
-  const context = await host.open({ timeout: '3m' }, { env: adminEnvironment, terminal: host.terminal });
-  try {
-    return await use(context);
-  } finally {
-    await context.audit.close();
-    await context.store.close();
-  }
+  return closingAfter(await host.open({ timeout: '3m' }, { env: adminEnvironment, terminal: host.terminal }), use);
 }
 
 /** Throws `conflict` unless this run continues the restore that has created this machine's store. */
@@ -169,15 +162,8 @@ async function restoreData(host: InstallHost, context: InstallContext, nodeId: s
   const { running: moves, start } = planRestores(createContext(await snapshotOf(context)), nodeId);
   for (const move of start) moves.push((await createMove(context, move)).move);
   if (moves.length > 0) context.terminal.out(`restoring ${count(moves.flatMap(({ volumes = [] }) => volumes).length, 'volume')}\n`);
-  await awaitAll(
-    host,
-    context,
-    moveRows(
-      context,
-      moves.map(({ move_id: id, service }) => `${service}/${id}`),
-    ),
-    forEverMs,
-  );
+  const ids = moves.map(({ move_id: id, service }) => `${service}/${id}`);
+  await awaitAll(host, context, moveRows(context, ids), forEverMs);
   const snapshot = await snapshotOf(context);
   for (const node of emptyLostNodes(snapshot.tables)) {
     await deleteNode(context, { node, force: true });
@@ -200,8 +186,7 @@ async function awaitServices(host: InstallHost, context: InstallContext, missing
 /** Makes a row count as restored once its instances are ready: a rollout that was paused or had failed before the loss stays so. */
 function withAnyRevision({ clusterId }: InstallContext, row: Row): Row {
   const evaluate: Row['evaluate'] = (mirror) => {
-    const kv = mirror.get(keyOf(clusterId, 'service-status', row.name));
-    const status = parseRecord(clusterId, 'service-status', kv);
+    const status = mirroredEntry(clusterId, mirror, 'service-status', row.name)?.record;
     if (!status?.observed_mod_revision || ['complete', 'progressing', undefined].includes(status.rollout?.state))
       return row.evaluate(mirror);
     const { completed = 0, desired, ready } = status;

@@ -1,7 +1,6 @@
 // install --restore: creates the CA and the store of this machine from a backup.
 // Guarantees: no node reaches the store before it is complete and marked as restored, which freezes the cluster. Deletes no store.
 import { X509Certificate } from 'node:crypto';
-import { once } from 'node:events';
 import { existsSync, statSync } from 'node:fs';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -34,7 +33,7 @@ import { writeMemberFiles } from '#install/store/members.ts';
 import { endNewStore, withNewStore } from '#install/store/new-store.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
 import type { InstallHost, InstallContext } from '#install/context.ts';
-import { enabledPrograms } from '#install/machine/facts.ts';
+import { enabledPrograms, isAccepted } from '#install/machine/facts.ts';
 import { pointSettings, setAside } from './reconnect-machine.ts';
 
 /** Becomes the store's directory once it is complete. */
@@ -205,13 +204,7 @@ async function fillStore(context: InstallContext, { head, source, store }: Found
 export async function runningAmong(nodes: readonly Node[]): Promise<string[]> {
   const probes = nodes.map(async ({ api_port: port, ip: host, node_id: id }) => {
     if (port === undefined || (await isOwnAddress(host))) return [];
-    const socket = connect({ host, port, signal: AbortSignal.timeout(5000) });
-    return once(socket, 'connect')
-      .then(
-        () => [`node/${id} at ${host}`],
-        () => [],
-      )
-      .finally(() => socket.destroy());
+    return (await isAccepted(connect({ host, port, signal: AbortSignal.timeout(5000) }))) ? [`node/${id} at ${host}`] : [];
   });
   return (await Promise.all(probes)).flat();
 }

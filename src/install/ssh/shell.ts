@@ -111,7 +111,7 @@ function after(password: string, input: string | Buffer | Readable): Readable {
 
 function failure(where: string, thrown: unknown, prefix = '', next?: string): PhotonError {
   const { code, message } = asPhotonError(thrown);
-  return new PhotonError(code, prefix + visible(message), { where, ...(next !== undefined && { next }) });
+  return new PhotonError(code, prefix + visible(message), { where, next });
 }
 
 /** Sends a directory's files to a script as a compressed tar archive. */

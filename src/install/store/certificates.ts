@@ -94,12 +94,8 @@ export class StoreCa {
 
   /** Issues the certificate of the etcd member on `host`; also valid for localhost. */
   member(host: string): Issued {
-    const [dns, ips] = isIP(host)
-      ? [['localhost'], [host, '127.0.0.1', '::1']]
-      : [
-          [host, 'localhost'],
-          ['127.0.0.1', '::1'],
-        ];
+    const dns = isIP(host) ? ['localhost'] : [host, 'localhost'];
+    const ips = [...(isIP(host) ? [host] : []), '127.0.0.1', '::1'];
     return this.#issue(this.#signing(), { kind: 'etcd' }, memberLifetimeMs, { dns, ips: [...new Set(ips)] });
   }
 

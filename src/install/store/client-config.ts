@@ -7,6 +7,7 @@ import { parse, stringify } from 'smol-toml';
 import type { ClusterSection } from '#platform/config.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import type { Issued } from './certificates.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 
 /** The fields of `[cluster]` to set; undefined removes a field. */
 type Named = Partial<Record<keyof ClusterSection, string | string[] | undefined>>;
@@ -51,8 +52,8 @@ function tableIn(text: string, table: string): Record<string, unknown> {
 
 /** Sets fields in a table; undefined removes a field. Replaces single lines, so that the rest of the text stays as it is. */
 export function withTable(text: string, table: string, named: Record<string, unknown>): string {
-  const fields = Object.entries(named).filter(([, value]) => value !== undefined);
-  const desired = { ...tableIn(text, table), ...named };
+  const fields = definedFields(named);
+  const desired = Object.fromEntries(definedFields({ ...tableIn(text, table), ...named }));
   const lines = text === '' ? [] : text.replace(/\n$/, '').split('\n');
   const found = lines.findIndex((line) => line.trimStart().startsWith(`[${table}]`));
   if (found < 0) lines.push(...(lines.length > 0 ? [''] : []), `[${table}]`);
@@ -62,18 +63,9 @@ export function withTable(text: string, table: string, named: Record<string, unk
   const kept = section.filter((line) => !Object.keys(named).includes(/^\s*([a-z_]+)\s*=/.exec(line)?.[1] ?? ''));
   lines.splice(from, 0, ...fields.map(([name, value]) => stringify({ [name]: value }).trim()), ...kept);
   const next = `${lines.join('\n')}\n`;
-  if (isSame(next, table, desired)) return next;
+  if (unlessThrown(() => isDeepStrictEqual({ ...tableIn(next, table) }, desired))) return next;
   // Editing lines failed, for example because a list spans several lines: writes the whole file again.
-  return stringify({ ...parse(text), [table]: Object.fromEntries(Object.entries(desired).filter(([, value]) => value !== undefined)) });
+  return stringify({ ...parse(text), [table]: desired });
 }
 
-function isSame(text: string, table: string, desired: object): boolean {
-  try {
-    return isDeepStrictEqual(
-      { ...tableIn(text, table) },
-      Object.fromEntries(Object.entries(desired).filter(([, value]) => value !== undefined)),
-    );
-  } catch {
-    return false;
-  }
-}
+const definedFields = (table: object): [string, unknown][] => Object.entries(table).filter(([, value]) => value !== undefined);

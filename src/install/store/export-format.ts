@@ -40,11 +40,7 @@ function checkFormat({ photoncloud_export: format }: Partial<Head>, where: strin
 }
 
 export async function isDirectory(path: string): Promise<boolean> {
-  if (path.endsWith('/')) return true;
-  return stat(path).then(
-    (found) => found.isDirectory(),
-    () => false,
-  );
+  return path.endsWith('/') || (await stat(path).catch(() => undefined))?.isDirectory() === true;
 }
 
 /** Users and roles in an export; undefined if it has none. Throws if they are invalid. */
@@ -206,6 +202,12 @@ function pathOf(key: Buffer): string {
   return fits ? path : join(longDir, sha256Hex(key));
 }
 
+/** Reverses `pathOf` for a key that fits. */
+function keyOfPath(path: string, where: string): Buffer {
+  const parts = path.split('/').map((name) => partOf(name, where));
+  return Buffer.from(parts.join('/'), 'latin1');
+}
+
 function partOf(name: string, where: string): string {
   try {
     return name === '%' ? '' : decodeURIComponent(name);
@@ -267,15 +269,7 @@ export async function* readDirectoryExport(path: string): AsyncGenerator<Item> {
       if (suffix === undefined) continue;
       const stem = name.slice(0, -suffix.length);
       const file = join(path, name);
-      const key = stem.startsWith(`${longDir}/`)
-        ? await readFile(join(path, stem + keySuffix))
-        : Buffer.from(
-            stem
-              .split('/')
-              .map((part) => partOf(part, file))
-              .join('/'),
-            'latin1',
-          );
+      const key = stem.startsWith(`${longDir}/`) ? await readFile(join(path, stem + keySuffix)) : keyOfPath(stem, file);
       files.push({ key, file, isRecord: suffix === suffixes.record });
     }
     for (const { key, file, isRecord } of files.sort((left, right) => left.key.compare(right.key))) {

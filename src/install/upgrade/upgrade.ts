@@ -11,7 +11,7 @@ import { insist } from '#install/machine/admin.ts';
 import { openNodeShell } from '#install/ssh/destinations.ts';
 import { copyRelease, withReleases } from '#install/ssh/releases.ts';
 import type { RootShell } from '#install/ssh/shell.ts';
-import type { InstallContext } from '#install/context.ts';
+import { closingAfter, type InstallContext } from '#install/context.ts';
 import * as plan from '#plan/install/upgrade/upgrade.ts';
 
 interface Run extends InstallContext {
@@ -81,13 +81,7 @@ export function rollback(run: Run): Promise<{ switched: Switched[] }> {
 export function finish(run: Run): ReturnType<typeof finishUpgrade> {
   return withMachines(run, async (machines) => {
     plan.checkNoTrial(machines);
-    const raising = run.over(run.connection, { mayRaiseFormat: true });
-    try {
-      return await finishUpgrade(raising, { version });
-    } finally {
-      await raising.audit.close();
-      await raising.store.close();
-    }
+    return closingAfter(run.over(run.connection, { mayRaiseFormat: true }), (raising) => finishUpgrade(raising, { version }));
   });
 }
 

@@ -73,7 +73,7 @@ export async function addGrant(
   return writeChanges(context, await planChanges(context, await Promise.all(manifests), { whole: true }), consent);
 }
 
-async function findGrant(context: OpContext, service: string): Promise<Found> {
+async function findGrant(context: OpContext, service: string): Promise<Found<'grant'>> {
   const found = await readOne(context, 'grant', [service]);
   if (found) return found;
   const others = await listKind(context, 'grant');

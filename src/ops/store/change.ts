@@ -4,7 +4,7 @@ import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { ClusterMeta, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import { describeProblem } from '#model/core/problem.ts';
@@ -50,6 +50,13 @@ export function validated<K extends Kind>(kind: K, record: RecordByKind[K]): Rec
   const result = validateInput(kind, record);
   if (result.ok) return result.record;
   throw new PhotonError('invalid_argument', `the options give an invalid record: ${result.problems.map(describeProblem).join('; ')}`);
+}
+
+/** Validates the record of a new cluster. Throws `invalid_argument`; `where`: the flags that it is made from. */
+export function checkedMeta(meta: object, where: string): ClusterMeta {
+  const checked = validateRecord('cluster', meta, { unknownFields: 'refuse' });
+  if (checked.ok) return checked.record;
+  throw new PhotonError('invalid_argument', checked.problems.map(describeProblem).join('; '), { where });
 }
 
 /** Throws `invalid_record` if a changed record is invalid. */

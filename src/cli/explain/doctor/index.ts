@@ -10,7 +10,7 @@ import type { AgentFacts } from '#plan/explain/doctor/facts.ts';
 import { type Finding, isKnown } from '#plan/core/finding.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
-import { type Action, collect } from '#cli/core/command.ts';
+import { collect } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type AgentOptions, gatherAgent, readAgentSettings, storeOfAgent } from './agent.ts';
@@ -32,7 +32,7 @@ interface DoctorOptions extends AgentOptions {
 }
 
 /** Adds `doctor`. */
-export function addDoctorCommand(program: Command, action: Action, env: Environment): void {
+export function addDoctorCommand(program: Command, env: Environment): void {
   program
     .command('doctor')
     .description('diagnose certificates, store access and this machine; exit code 1 if a check fails')
@@ -45,11 +45,9 @@ export function addDoctorCommand(program: Command, action: Action, env: Environm
     .option('--node <node>', 'check only this node in network and os; repeat it for more', collect)
     .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
     .option('--ca-dir <dir>', `CA directory of a controller on this machine; default ${usualCaDir}`)
-    .action(
-      action(
-        (context, requested, options) => doctor(context, requested, { ...options, env }),
-        (...[, options]) => storeOfAgent({ ...options, env }),
-      ),
+    .run(
+      (context, requested, options) => doctor(context, requested, { ...options, env }),
+      (...[, options]) => storeOfAgent({ ...options, env }),
     );
 }
 

@@ -3,19 +3,18 @@ import { Argument, type Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Unanswered } from '#ops/core/agents.ts';
 import { type Subject, subjects } from '#plan/explain/usage/rows.ts';
-import type { Action } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, paint, visible } from '#platform/terminal.ts';
 import { follow, printEvent, printResult } from '#cli/output/result.ts';
 import { renderTop } from './table.ts';
 
-export function addTopCommand(program: Command, action: Action): void {
+export function addTopCommand(program: Command): void {
   program
     .command('top')
     .description('show the CPU, memory, network and disk usage of services, nodes or instances, the busiest first')
     .addArgument(new Argument('[subject]', 'what to list').choices(subjects).default('services' as const))
     .option('--watch', 'draw the table again every two seconds, until interrupted', false)
-    .action(action((context, subject, { watch }) => (watch ? watchTop(context, subject) : top(context, subject))));
+    .run((context, subject, { watch }) => (watch ? watchTop(context, subject) : top(context, subject)));
 }
 
 async function top(context: Context, subject: Subject): Promise<number> {

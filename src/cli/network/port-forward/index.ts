@@ -2,23 +2,18 @@
 // Guarantees: listens on loopback only.
 import type { Command } from '@commander-js/extra-typings';
 import { whenAborted } from '#ops/core/agents.ts';
-import { type Action, onService } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { Forwarder } from './forwarder.ts';
 import { type PortPair, parsePorts } from './ports.ts';
 import { withTunnels } from './tunnels.ts';
 
-export function addPortForwardCommand(program: Command, action: Action): void {
+export function addPortForwardCommand(program: Command): void {
   program
     .command('port-forward <service> [ports...]')
     .description(
       'reach SERVICE or INSTANCE at ports of this machine, until interrupted: LOCAL, LOCAL:REMOTE or :REMOTE; without LOCAL at any free port',
     )
-    .action(
-      onService(action)((context, subject, ports) =>
-        portForward(context, subject, ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts)),
-      ),
-    );
+    .runOnService((context, subject, ports) => portForward(context, subject, ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts)));
 }
 
 async function portForward(context: Context, subject: string, ports: readonly PortPair[]): Promise<void> {

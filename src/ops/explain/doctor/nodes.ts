@@ -1,11 +1,10 @@
 // Asks the agents about their systems, and lets them try the paths to each other.
 // Guarantees: a node without a usable answer is unknown, and delays the others for a limited time.
-import PQueue from 'p-queue';
 import { desiredOf } from '#model/apps/defaults.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
 import { readEndpoints } from '#ops/network/endpoints.ts';
-import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import { type Agents, type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
 import type { Known, Unknown } from '#plan/core/finding.ts';
 import type { OsFacts } from '#plan/reboots/os.ts';
@@ -42,19 +41,15 @@ export async function tryPairs(context: AgentsContext, nodes: readonly string[])
   return new Map(nodes.map((node) => [node, { peers: chosen.get(node) ?? [], paths: answers.get(node) ?? absent(node) }]));
 }
 
-function askEach<T>(
+async function askEach<T>(
   context: AgentsContext,
   nodes: readonly string[],
   ask: (agents: Agents, node: string, signal: AbortSignal) => Promise<T>,
 ): Promise<Map<string, Known<T>>> {
-  return withAgents(context, async (agents) => {
-    const askOne = (node: string) => (): Promise<[string, Known<T>]> =>
-      withTimeLimit(context, answerMs, (signal) => ask(agents, node, signal)).then(
-        (value) => [node, { value }],
-        (thrown: unknown) => [node, unknownOf(node, thrown)],
-      );
-    return new Map(await new PQueue({ concurrency: atOnce }).addAll(nodes.map(askOne)));
-  });
+  const { answers, errors } = await withAgents(context, (agents) =>
+    askEachNode(context, nodes, { atOnce, limitMs: answerMs }, (id, signal) => ask(agents, id, signal)),
+  );
+  return new Map(nodes.map((id) => [id, errors.has(id) ? unknownOf(id, errors.get(id)) : { value: answers.get(id) as T }]));
 }
 
 function unknownOf(node: string, thrown: unknown): Unknown {

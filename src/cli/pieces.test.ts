@@ -272,7 +272,7 @@ test('a job is not ok if its last completed run has failed', () => {
       listed('job-run', `web/r${at}`, { service: 'web', run_id: `r${at}`, created_at: `${at}`, state }),
     );
     const view = viewOf(0, [listed('service-status', 'web', { ...ready, desired: 0, ready: 0 }), ...runs]);
-    return (recordTable('service', [job], view, false).rows[0]?.at(-1) as Cell).text;
+    return (recordTable('service', [job], view, false).rows[0]?.at(-1) as Cell | undefined)?.text;
   };
   assert.deepEqual(
     [textAfter(), textAfter('failed', 'succeeded'), textAfter('succeeded', 'failed', 'running')],

@@ -12,7 +12,7 @@ import type { History } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
-import { PhotonError, asPhotonError } from '#model/core/errors.ts';
+import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 
 /** An instance, and the node whose agent is asked about it. */
 export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;

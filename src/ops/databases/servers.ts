@@ -26,7 +26,7 @@ import {
   withAllowedStack,
 } from '#plan/databases/records.ts';
 import { changeFailure } from '#plan/databases/change.ts';
-import {  newPassword } from './provide.ts';
+import { newPassword } from './provide.ts';
 import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /** The input of `createDatabaseServer`. */

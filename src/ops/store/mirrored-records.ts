@@ -3,7 +3,7 @@ import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { KeyValue } from '#platform/ports.ts';
-import { Mirror } from '#store/mirror.ts';
+import type { Mirror } from '#store/mirror.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 
 const known = new WeakMap<KeyValue, ParsedEntry | undefined>();

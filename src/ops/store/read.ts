@@ -136,7 +136,8 @@ export function notFound<K extends Kind>(
   { clusterId }: OpContext,
   kind: Kind,
   ids: readonly string[],
-  others: readonly Found<K>[], ifNone = `This cluster has no ${kind}: check --cluster`,
+  others: readonly Found<K>[],
+  ifNone = `This cluster has no ${kind}: check --cluster`,
 ): PhotonError {
   // An incomplete id is the first part of an id, or the last one.
   const known = others.map(keyIdsOf).flatMap((all) => [all.slice(0, ids.length).join('/'), all.at(-1) ?? '']);

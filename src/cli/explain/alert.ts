@@ -4,6 +4,7 @@ import { collect, durationFlag, idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { follow, printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
+import { defaultDelayS } from '#plan/explain/problems/alerts.ts';
 
 export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('alert').description('send problems to a webhook or by e-mail');
@@ -15,7 +16,7 @@ export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Arr
     )
     .option('--from <address>', 'sender of e-mails')
     .option('--to <address>', 'recipient of e-mails; repeat it for more', collect)
-    .addOption(durationFlag('--delay <time>', 'how long a problem must last, and be absent until it is over', '1m'))
+    .addOption(durationFlag('--delay <time>', 'how long a problem must last, and be absent until it is over', `${defaultDelayS / 60}m`))
     .run(async (context, name, { delay, format, from, to }) => {
       const url = (await context.terminal.ask?.('URL: ', true)) ?? new TextDecoder().decode(await stdin()).trim();
       const added = await context.ops.addAlertChannel({ name, format, url, from, to, delayS: Math.ceil(delay / 1000) });

@@ -16,7 +16,7 @@ import { enginesOf, listEngines } from '#agent/core/engines.ts';
 import { openDrivers } from '#agent/loops/drivers.ts';
 import { createPacketFilter } from '#agent/network/firewall/nft.ts';
 import { LocalStarter } from './processes/supervisor.ts';
-import { openMemoryFiles } from './secrets/memory.ts';
+import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
 
 /** Time for a database to save its data. */

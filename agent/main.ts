@@ -52,7 +52,7 @@ import { handOnWaiting } from '#agent/ingress/listeners.ts';
 import { LogFiles } from './processes/log-file.ts';
 import { LocalStarter } from './processes/supervisor.ts';
 import { isAgentUnit } from './processes/transient-units.ts';
-import { openMemoryFiles } from './secrets/memory.ts';
+import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
 import { installedProgram } from '#agent/network/sidecars/installed-build.ts';
 import { runsAlready } from './join/already-running.ts';
 import { adminSocket, createSidecarAdmin } from '#agent/network/sidecars/sidecar.ts';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { setFlagsFromString } from 'node:v8';
-import { openMemoryFiles } from '#agent/secrets/memory.ts';
+import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
 import { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { paths } from '#api/protocol.ts';

@@ -21,7 +21,7 @@ import { neededImages } from '#plan/images/needed-images.ts';
 import { PlanCache } from '#plan/loops/cluster/plan-cache.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { brokenFileEvents } from '#plan/core/event.ts';
-import { wasJustMoved } from '#plan/store/migration.ts';
+import { wasJustMoved } from '#plan/store/copy-order.ts';
 import { fullReference } from '#plan/images/reference.ts';
 import type { Blocked } from '#plan/core/plan.ts';
 import { refusalText, type StoreRefusal, viewOfStore } from '#plan/store/store-trust.ts';

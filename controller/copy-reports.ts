@@ -6,7 +6,7 @@ import type { Guard, KeyValue } from '#platform/ports.ts';
 import { planReports } from '#plan/reports/reports.ts';
 import { eventsOfAction } from '#plan/loops/cluster/events.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
-import { shareBytes, WriteMeter, writeBytes } from '#plan/store/node-share.ts';
+import { shareBytes, WriteMeter, writeBytes } from '#plan/store/share-limits.ts';
 import type { WriteGroup } from '#store/commit.ts';
 import type { EventRecorder } from '#store/events.ts';
 import type { AddressChecks } from '#controller/nodes/address-checks.ts';

@@ -30,7 +30,7 @@ import { workerArgument } from './api/people/parser/protocol.ts';
 import { type Api, type ApiOptions, createApi } from './api/server.ts';
 import { type ControllerSettings, readSettings } from '#controller/config/config.ts';
 import { type Controller, createController } from './controller.ts';
-import { clusterTargetOf } from '#plan/install/recovery/backups.ts';
+import { clusterTargetOf } from '#plan/install/recovery/cluster-backups.ts';
 import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluster-backups.ts';
 import { createControllerMetrics } from './metrics.ts';
 import { openOwnStore } from './store/connect.ts';

@@ -5,7 +5,7 @@ import { containEach } from '#platform/exceptions.ts';
 import type { Launch } from '#platform/ports.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
-import { type CallCount, sumOfCalls } from '#plan/explain/usage/calls.ts';
+import { type CallCount, sumOfCalls } from '#plan/explain/usage/error-rates.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { closeServer } from '#platform/net/health-server.ts';
 import { listenAtPath } from './io/listen.ts';

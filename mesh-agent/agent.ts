@@ -15,7 +15,7 @@ import type { ClusterConfig, ServiceConfig } from './config/config.ts';
 import { ConfigSource, watchPath } from './config/config-watch.ts';
 import { Discovery } from './discovery/discovery.ts';
 import { readIdentity } from './config/identity.ts';
-import { Clients } from './io/clients.ts';
+import { Clients } from '#mesh-agent/io/client-shares.ts';
 import { listeningAt, reclaimPaths } from './io/listen.ts';
 import { RecentCalls } from './telemetry/recent-calls.ts';
 import { MeshService, type ServicePorts } from './service.ts';

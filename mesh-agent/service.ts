@@ -29,7 +29,7 @@ import { type Identity, type IdentityText, loadIdentity, readIdentity } from './
 import { Inbound } from './inbound/listener.ts';
 import type { PolicyResult } from './inbound/options.ts';
 import { CallFailure } from './io/call-failure.ts';
-import type { Client, Clients } from './io/clients.ts';
+import type { Client, Clients } from '#mesh-agent/io/client-shares.ts';
 import type { Limits } from './io/limits.ts';
 import type { MeshMetrics } from './telemetry/metrics.ts';
 import type { RecentCalls } from './telemetry/recent-calls.ts';

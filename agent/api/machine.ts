@@ -2,7 +2,7 @@
 // Guarantees: a person names only nodes; their addresses come from a controller. All requests together try a few paths at a time.
 import type { ServerResponse } from 'node:http';
 import { readOs } from '#agent/nodes/os.ts';
-import { tryPath } from '#agent/nodes/paths.ts';
+import { tryPath } from '#agent/nodes/network-paths.ts';
 import type { NodeAddress } from '#api/protocol.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { answerLines } from './usage.ts';

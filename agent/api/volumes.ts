@@ -3,7 +3,7 @@ import type { ServerResponse } from 'node:http';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
-import type { DataQuery } from '#plan/volumes/foreign.ts';
+import type { DataQuery } from '#plan/volumes/outside-writers.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import type { NodeVolumes } from '#agent/explain/usage/volumes.ts';
 

@@ -4,13 +4,13 @@
 import { chmod, lstat, open } from 'node:fs/promises';
 import { unusable } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
-import { mountBelow } from '#agent/volumes/orders/users.ts';
+import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import { dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
 import { hookMs } from '#plan/backups/settings.ts';
-import { kindOfImage } from '#plan/volumes/databases.ts';
+import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import { specBesideApp, configuredFilesOf, type DatabaseFiles, loadedFilesOf, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
 import type { UnitSpec } from '#platform/ports.ts';

@@ -7,7 +7,7 @@ import { basename, dirname } from 'node:path';
 import { withRegularFile } from '#agent/grants/host-paths.ts';
 import { type OpenCopy, unusable } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
-import { mountBelow } from '#agent/volumes/orders/users.ts';
+import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { imagesOfOrder, type OrderVolume } from '#model/volumes/orders.ts';
 import { normalizePath } from '#model/core/path.ts';

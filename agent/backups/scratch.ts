@@ -10,7 +10,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import { normalizePath } from '#model/core/path.ts';
-import { roomForCopies } from '#plan/volumes/disks.ts';
+import { roomForCopies } from '#plan/volumes/disk-space.ts';
 import type { Clock, VolumeDirectories } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 

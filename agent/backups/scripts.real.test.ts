@@ -8,7 +8,7 @@ import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts'
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { orderAppOf, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
-import type { DatabaseKind } from '#plan/volumes/databases.ts';
+import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 
 let engine: DockerEngineHandle;
 let count = 0;

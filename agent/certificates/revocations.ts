@@ -9,7 +9,7 @@ import type { CertificateAuthorities, RevokedCertificate } from '#model/core/gen
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseSpiffeId } from '#pki/spiffe.ts';
 import { jitterOf } from '#plan/certificates/lifetime.ts';
-import { revokedView } from '#plan/certificates/replacement.ts';
+import { revokedView } from '#plan/certificates/replace-revoked.ts';
 import type { CertificateView } from '#plan/core/node/snapshot.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { Part } from '#agent/core/part.ts';

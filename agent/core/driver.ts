@@ -6,7 +6,7 @@ import type { LocalPolicy } from './policy.ts';
 import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
-import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
+import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { Clock, Engine, Log, MayUseImage, Unit, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 

@@ -1,5 +1,5 @@
 // The interface of a program that answers multicast DNS.
-import type { Lan, MachineInterface } from '#plan/ingress/node/lan.ts';
+import type { Lan, MachineInterface } from '#plan/ingress/node/local-names-interface.ts';
 
 /** One name at one responder. */
 export interface Announcement {

@@ -2,7 +2,7 @@
 // Guarantees: parts start, follow and close one after another, in the order of the list. No pass runs before the last part has started, or
 // after the first has begun to close. A part that fails to close keeps no other part open.
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
-import type { DesiredState } from '#plan/apps/instances/memory.ts';
+import type { DesiredState } from '#plan/apps/instances/remembered.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { NodePlan, NodeSnapshot, TrustLevel } from '#plan/core/node/snapshot.ts';

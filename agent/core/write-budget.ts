@@ -1,7 +1,7 @@
 // Keeps the agent within its node's share of the store, whatever its apps do: a controller suspends a node that writes more.
 // Guarantees: each part of the share has its own budget; liveness and deletions are never refused; only successful writes count.
 import { PhotonError } from '#model/core/errors.ts';
-import { type SharePart, shareBytes, shareOf, WriteMeter, writeBytes } from '#plan/store/node-share.ts';
+import { type SharePart, shareBytes, shareOf, WriteMeter, writeBytes } from '#plan/store/share-limits.ts';
 import type { Clock, Operation, Store } from '#platform/ports.ts';
 import { withTransact } from '#store/overriding.ts';
 

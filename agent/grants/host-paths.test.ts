@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { PhotonError } from '#model/core/errors.ts';
-import { mayFollow } from '#plan/grants/links.ts';
+import { mayFollow } from '#plan/grants/symlinks.ts';
 import { readEnvFile } from './env-file.ts';
 import { type Ceiling, isRealDevice, type PathUse, withHostPath } from './host-paths.ts';
 

@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
 import { harmlessFiles, parseAccess } from '#plan/grants/host-access.ts';
 import { normalizePath } from '#model/core/path.ts';
-import { type Directory, isSystemDirectory, mayFollow } from '#plan/grants/links.ts';
+import { type Directory, isSystemDirectory, mayFollow } from '#plan/grants/symlinks.ts';
 import { mayCreate } from '#plan/grants/new-directories.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { missingMountAbove, missingMountOf, readMounts } from '#platform/system/fstab.ts';

@@ -19,7 +19,7 @@ import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
 import { readAgent, refuseForeign } from '#agent/store/persisted-state.ts';
 import type { MachineFacts } from '#agent/core/interfaces.ts';
 import { hostsOfUrls } from '#plan/network/wireguard/addresses.ts';
-import { firstWireguardState } from '#plan/network/wireguard/interface.ts';
+import { firstWireguardState } from '#plan/network/wireguard/peers.ts';
 import {
   createWireguardKey,
   publicKeyOf,

@@ -15,7 +15,7 @@ import { Slices } from '#platform/time/time-slices.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { isBefore } from '#plan/logs/docker-frames.ts';
-import { type ArchivedFile, filesToDelete } from '#plan/logs/archive.ts';
+import { type ArchivedFile, filesToDelete } from '#plan/logs/retention.ts';
 
 export interface LogArchiveOptions {
   dir: string;

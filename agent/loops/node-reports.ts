@@ -4,7 +4,7 @@ import { reportedEngineOf } from '#model/nodes/container-engines.ts';
 import type { Assignment, Node, NodeReport } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { eventsOfInstance, eventsOfNode } from '#plan/loops/node/events.ts';
-import { addressProblem } from '#plan/nodes/machine-address.ts';
+import { addressProblem } from '#plan/nodes/lost-address.ts';
 import type { Platform } from '#plan/apps/instances/report.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 import { ignoredLimits } from '#plan/apps/instances/engine-limits.ts';

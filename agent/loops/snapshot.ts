@@ -14,7 +14,7 @@ import { mayHaveNames, namesOf } from '#plan/network/firewall/updates.ts';
 import { tableOf, cgroupNameOf } from '#plan/network/firewall/table-names.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { processUserOf } from '#plan/grants/process-users.ts';
-import { remember } from '#plan/apps/instances/memory.ts';
+import { remember } from '#plan/apps/instances/remembered.ts';
 import { isMeshPending } from '#plan/network/sidecars/sidecars.ts';
 import {
   type CaddySnapshot,
@@ -29,7 +29,7 @@ import {
   type ProbeState,
   type ProcessView,
 } from '#plan/core/node/snapshot.ts';
-import { unrecordedView } from '#plan/certificates/replacement.ts';
+import { unrecordedView } from '#plan/certificates/replace-revoked.ts';
 import { supersededView } from '#plan/certificates/trust-bundle.ts';
 import type { ApplyContext } from './apply.ts';
 import { caddyFiles, caddyProcess } from '#agent/ingress/caddy.ts';

@@ -13,7 +13,7 @@ import { type Copies, identityOf, type OpenCopy, unusable } from '#agent/volumes
 import type { OrderHandler, OrderRun, OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
 import { Peer, type PeerOptions } from './peer.ts';
 import { type Ended, requireRsync, type Rsync, runInside } from './rsync.ts';
-import { mountBelow } from '#agent/volumes/orders/users.ts';
+import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
 
 export interface SenderOptions extends PeerOptions, Pick<OrderTools, 'marks'> {
   copies: Copies;

@@ -2,7 +2,7 @@
 // Guarantees: asks only the kernel, at most every ten seconds.
 import type { Clock } from '#platform/ports.ts';
 import { isIp } from '#model/core/address.ts';
-import type { AddressView } from '#plan/nodes/machine-address.ts';
+import type { AddressView } from '#plan/nodes/lost-address.ts';
 import type { MachineAddresses } from '#agent/core/interfaces.ts';
 
 const everyMs = 10_000;

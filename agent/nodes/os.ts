@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { release } from 'node:os';
 import { join } from 'node:path';
 import { readPlatform } from './platform.ts';
-import { newerKernel, type OsFacts } from '#plan/reboots/os.ts';
+import { newerKernel, type OsFacts } from '#plan/reboots/needs-reboot.ts';
 
 /** Rejects if a directory can't be read: a pending reboot is unknown then. `root`: the root directory of the machine. */
 export async function readOs(root = '/', kernel = release()): Promise<OsFacts> {

@@ -23,7 +23,7 @@ import { contain } from '#platform/exceptions.ts';
 import type { Clock, Launch, ObservedProcess, Output, ProcessSpec, ProcessStarter, Timer } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
 import { Cgroups, readOrEmpty, spawnIn } from './cgroups.ts';
-import { runCheck } from './check.ts';
+import { runCheck } from './health-check.ts';
 import { type JournalSource, outputOfJournal, readJournal, syncJournal } from './journal.ts';
 import { defaultPath, launchOf, type Variables } from './launch.ts';
 import { LogFiles } from './log-file.ts';

@@ -4,7 +4,7 @@
 import { dirname } from 'node:path';
 import { resolveUser } from '#agent/processes/users.ts';
 import type { SecretsWrite, WrittenSecrets } from '#plan/core/node/snapshot.ts';
-import { secretsDirectoryOf, variablesFile, variablesOf } from '#plan/secrets/contents.ts';
+import { secretsDirectoryOf, variablesFile, variablesOf } from '#plan/secrets/files-and-variables.ts';
 import type { MemoryFiles } from '#platform/ports.ts';
 import type { SecretCache } from './cache.ts';
 

@@ -25,7 +25,7 @@ import {
   withInterrupted,
   withoutGone,
   withResting,
-} from '#plan/apps/instances/memory.ts';
+} from '#plan/apps/instances/remembered.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { refusalText, type StoreMemory, type StoreRefusal, trustStore, viewOfStore } from '#plan/store/store-trust.ts';
 import type { Mirror } from '#store/mirror.ts';

@@ -6,7 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Assignment, ClusterMeta, Run } from '#model/core/generated.ts';
 import { isObject, parseJsonObject } from '#model/core/json.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import type { DesiredState } from '#plan/apps/instances/memory.ts';
+import type { DesiredState } from '#plan/apps/instances/remembered.ts';
 import { parseStoreMemory, type StoreMemory } from '#plan/store/store-trust.ts';
 import { savedEndpoints } from '#store/endpoint-discovery.ts';
 import type { AgentPaths } from '#agent/config/config.ts';

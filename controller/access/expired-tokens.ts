@@ -4,7 +4,7 @@ import { jittered } from '#platform/random.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { isOldMachine, isOldToken } from '#plan/nodes/admission.ts';
+import { isOldMachine, isOldToken } from '#plan/nodes/join-admission.ts';
 import { commit, type WriteGroup } from '#store/commit.ts';
 
 const everyMs = 3_600_000;

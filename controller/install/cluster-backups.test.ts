@@ -3,7 +3,7 @@ import { basename } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { Controller } from '#model/core/generated.ts';
 import { checkBackups } from '#plan/explain/doctor/store.ts';
-import { backupProblems, type ClusterTarget } from '#plan/install/recovery/backups.ts';
+import { backupProblems, type ClusterTarget } from '#plan/install/recovery/cluster-backups.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { startBackups } from './cluster-backups.ts';

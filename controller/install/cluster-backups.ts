@@ -16,7 +16,7 @@ import {
   isBackupDue,
   restoredContent,
   surplusBackups,
-} from '#plan/install/recovery/backups.ts';
+} from '#plan/install/recovery/cluster-backups.ts';
 import { keysInUse } from '#plan/secrets/master-keys.ts';
 import type { ClusterPorts, Files, Log, Store } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';

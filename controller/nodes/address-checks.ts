@@ -1,7 +1,7 @@
 // Connects to the addresses that nodes state, while the controller plans.
 // Guarantees: a node causes at most one connection at a time, and one in ten seconds. It never learns why a connection failed, so it
 // cannot use the controller to scan ports. A success counts for ten seconds.
-import type { AddressFacts, AgentAddress } from '#plan/nodes/address.ts';
+import type { AddressFacts, AgentAddress } from '#plan/nodes/stated-address.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 
 /** The network, as the controller sees it. */

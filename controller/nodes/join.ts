@@ -1,4 +1,4 @@
-// Lets machines join, with a token or an operator's approval. src/plan/nodes/admission.ts decides.
+// Lets machines join, with a token or an operator's approval. src/plan/nodes/join-admission.ts decides.
 // Guarantees: secrets are compared in constant time; the token's use, the node's records and the audit record are written in one
 // transaction before the certificate is returned; a replayed request is refused. Machines without a token wait in the store, in a limited
 // list, and are identified by their key.
@@ -29,7 +29,7 @@ import {
   nodeIdOf,
   nodeOfMachine,
   type ClaimedNode,
-} from '#plan/nodes/admission.ts';
+} from '#plan/nodes/join-admission.ts';
 import { revocationsOf } from '#plan/certificates/revocation.ts';
 import { isDone, type Write } from '#store/commit.ts';
 import { machineToReplace } from '#plan/nodes/waiting-machines.ts';

@@ -14,7 +14,7 @@ import { storeUser } from '#plan/access/access-roles.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import type { Person } from '#plan/access/person.ts';
 import { isSealed, type KeyAnswer, type KeyRequest, keysInUse, lostKeys, neededKeys, startRotation } from '#plan/secrets/master-keys.ts';
-import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/shares.ts';
+import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/master-key-shares.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 import { isDone, type Write } from '#store/commit.ts';
 import { ownKeyDeletions, readMasterKeys } from '#store/secrets/rotation.ts';

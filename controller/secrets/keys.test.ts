@@ -21,7 +21,7 @@ import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf, issueStoreCertificate } from '#pki/ca/issue.ts';
 import { MasterKeyFiles, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { parseShare, shareText } from '#plan/secrets/shares.ts';
+import { parseShare, shareText } from '#plan/secrets/master-key-shares.ts';
 import type { Operation } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { silentLog } from '#platform/silent-log.ts';

@@ -2,7 +2,7 @@
 // Guarantees: a deployer causes no request to a loopback or link-local address. No error quotes the login.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
-import { isRegistryHost, passwordProblem, type RegistryPassword } from '#plan/secrets/logins.ts';
+import { isRegistryHost, passwordProblem, type RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { parsedObject } from '#registry/protocol.ts';
 

@@ -6,7 +6,7 @@ import { whyForbidden } from '#plan/access/authorize.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { loopbackPortOf } from '#plan/images/registry-addresses.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
-import type { ServiceTag } from '#plan/secrets/logins.ts';
+import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 import type { ClusterStore } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';

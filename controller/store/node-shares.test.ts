@@ -6,7 +6,7 @@ import type { Node, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, prefixOf, reportedKeyOf, reportsPrefix } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { suspensionOf } from '#plan/store/suspension.ts';
-import { shareBytes, shareWindowMs } from '#plan/store/node-share.ts';
+import { shareBytes, shareWindowMs } from '#plan/store/share-limits.ts';
 import type { Files } from '#platform/ports.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { silentLog } from '#platform/silent-log.ts';

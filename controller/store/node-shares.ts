@@ -9,7 +9,7 @@ import type { NodeClient } from '#plan/access/access-roles.ts';
 import { planSuspension, ShareUsages, suspensionOf } from '#plan/store/suspension.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import type { SharePart } from '#plan/store/node-share.ts';
+import type { SharePart } from '#plan/store/share-limits.ts';
 import type { ClusterPorts, Guard } from '#platform/ports.ts';
 import { commit } from '#store/commit.ts';
 import type { ChangeSet } from '#store/follow.ts';

@@ -7,7 +7,7 @@ import { cpSync, globSync, mkdirSync, openSync, readdirSync, readFileSync, rmSyn
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { namesPortRange } from '#agent/network/firewall/names-ports.ts';
-import { memoryPrefixes, ownerFile } from '#agent/secrets/memory.ts';
+import { memoryPrefixes, ownerFile } from '#agent/secrets/memory-directory.ts';
 import { removeNoted } from './containers.ts';
 import { endProcesses, noteStarted, ownDirectory, processesOf } from './owned.ts';
 import { removeTables } from './packet-filter.ts';

@@ -1,7 +1,7 @@
 // What apt would install on each system, by its own simulation. It needs no booted machine, and changes no root file system.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { packagesScript, readRemote } from '#plan/install/remote.ts';
+import { packagesScript, readRemote } from '#plan/install/node-add.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { ownDeb } from './packages.ts';
 import { findImage, systemNames } from './systems.ts';

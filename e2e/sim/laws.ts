@@ -8,7 +8,7 @@ import { keyOf, leaderKey, parseKey } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { isStranded } from '#plan/apps/instances/instance-views.ts';
-import { isUnfit } from '#plan/nodes/faults.ts';
+import { isUnfit } from '#plan/nodes/unfit.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { History, StoredRecord } from '#e2e/sim/world/history.ts';
 import { rebalanceViolations } from './operations/rebalance.ts';

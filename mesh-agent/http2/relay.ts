@@ -2,7 +2,7 @@
 // Guarantees: fields, 1xx responses, trailers, resets and flow control pass at once in both directions, and either side may end first; a
 // truncated response never looks complete; a request that the upstream has certainly not processed (RFC 9113 §8.7) is reported as `unsent`
 // if its whole body is still available.
-import { grpcFaults } from '#plan/explain/usage/calls.ts';
+import { grpcFaults } from '#plan/explain/usage/error-rates.ts';
 import { errorHeader } from '#client/failures.ts';
 import { contain, endOwner } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';

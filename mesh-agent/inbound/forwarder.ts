@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream';
 import { asPhotonError } from '#model/core/errors.ts';
 import { Goaway } from '#mesh-agent/io/goaway.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
-import type { Client } from '#mesh-agent/io/clients.ts';
+import type { Client } from '#mesh-agent/io/client-shares.ts';
 import { openUdp } from '#mesh-agent/io/datagram-stream.ts';
 import { detect, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { resetStream, splice } from '#mesh-agent/io/splice.ts';

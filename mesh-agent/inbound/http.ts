@@ -8,7 +8,7 @@ import type { Address } from '#mesh-agent/config/config.ts';
 import type { DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { openTcp } from '#mesh-agent/outbound/dial.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
-import type { Client } from '#mesh-agent/io/clients.ts';
+import type { Client } from '#mesh-agent/io/client-shares.ts';
 import { exchange, type ExchangeOptions, type ExchangeResult } from '#mesh-agent/http1/proxy-request.ts';
 import { Http1Front } from '#mesh-agent/http1/server.ts';
 import { isRepeatable, type RequestHead, writeRequestHead } from '#mesh-agent/http1/message-head.ts';
@@ -20,7 +20,7 @@ import type { Http2Request } from '#mesh-agent/http2/request.ts';
 import { Sessions } from '#mesh-agent/http2/sessions.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import { ownInAnswers, ownInRequests, peerHeader } from '#mesh-agent/http1/reserved-headers.ts';
-import { countsAsError } from '#plan/explain/usage/calls.ts';
+import { countsAsError } from '#plan/explain/usage/error-rates.ts';
 import type { CallWindow } from '#mesh-agent/telemetry/call-window.ts';
 import { traceField } from '#mesh-agent/telemetry/trace-context.ts';
 

@@ -10,7 +10,7 @@ import type { Identity } from '#mesh-agent/config/identity.ts';
 import { type NamedPort, portInPreamble, portInServerName, preambleBytes } from '#mesh-agent/io/called-port.ts';
 import { detectInbound, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { CallWindow } from '#mesh-agent/telemetry/call-window.ts';
-import type { CallCount } from '#plan/explain/usage/calls.ts';
+import type { CallCount } from '#plan/explain/usage/error-rates.ts';
 import { authorize, checkRequest, denialOf, denyTcp, reauthorize } from './authorization.ts';
 import type { Connection, Peer } from './connection.ts';
 import { Forwarder } from './forwarder.ts';

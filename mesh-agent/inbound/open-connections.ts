@@ -7,7 +7,7 @@ import type { TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
 import { senderOf } from '#model/core/address.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
-import type { Client } from '#mesh-agent/io/clients.ts';
+import type { Client } from '#mesh-agent/io/client-shares.ts';
 import { type Joined, noteCarrier, resetStream } from '#mesh-agent/io/splice.ts';
 import { Connection, type Peer } from './connection.ts';
 import type { PortContext } from './options.ts';

@@ -5,7 +5,7 @@ import type { Caller, PolicyRule } from '#plan/network/policies/mtls-policy.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
 import type { InstanceConfig } from '#mesh-agent/config/config.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
-import type { Clients } from '#mesh-agent/io/clients.ts';
+import type { Clients } from '#mesh-agent/io/client-shares.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import type { AccessLog } from '#mesh-agent/telemetry/access-log.ts';
 import type { CallWindow } from '#mesh-agent/telemetry/call-window.ts';

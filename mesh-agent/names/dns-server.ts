@@ -7,7 +7,7 @@ import type { Clock } from '#platform/ports.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import type { AddressTable, StackNames } from './address-table.ts';
-import type { Budget } from './budget.ts';
+import type { Budget } from './caller-limits.ts';
 import { answerTo, firstMessage, framed, maxQueryBytes, parseQuery, type Query, rcodes, refusal } from './dns-message.ts';
 import { Forwarder, type ForwarderOptions } from './forwarder.ts';
 import { answerLocally, type Local } from './zone.ts';

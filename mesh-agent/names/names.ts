@@ -23,7 +23,7 @@ import { detect } from '#mesh-agent/io/protocol-detect.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import { stopReceiving } from '#mesh-agent/io/process-messages.ts';
 import { noStack } from './address-table.ts';
-import { Budget } from './budget.ts';
+import { Budget } from './caller-limits.ts';
 import { type Caller, Callers } from './callers.ts';
 import { type Client, DnsServer } from './dns-server.ts';
 import { HostResolvers } from './host-resolvers.ts';

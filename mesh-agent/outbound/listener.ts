@@ -13,7 +13,7 @@ import type { Calls, Carried } from './router.ts';
 import { detect, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { Drain } from '#mesh-agent/io/drain.ts';
 import { CallFailure, failureAnswer, thrownFailure } from '#mesh-agent/io/call-failure.ts';
-import type { Client } from '#mesh-agent/io/clients.ts';
+import type { Client } from '#mesh-agent/io/client-shares.ts';
 import { Http1Front } from '#mesh-agent/http1/server.ts';
 import { type RequestHead, writeRequestHead } from '#mesh-agent/http1/message-head.ts';
 import type { Downstream } from '#mesh-agent/http1/downstream.ts';

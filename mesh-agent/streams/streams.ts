@@ -19,7 +19,7 @@ import { UdpFlows } from '#mesh-agent/names/udp-flows.ts';
 import type { Outbound } from '#mesh-agent/outbound/listener.ts';
 import { LocalConnections } from '#mesh-agent/outbound/local-connections.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
-import { Admission } from './admission.ts';
+import { Admission } from './client-limits.ts';
 
 export interface StreamsOptions extends BasePorts {
   /** The identity under which the routes call. */

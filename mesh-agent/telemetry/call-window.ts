@@ -1,6 +1,6 @@
 // Counts the recent calls of one mesh port, for the error rate of its instance.
 // Guarantees: memory is constant, and a count allocates only when a new step begins.
-import { type CallCount, callWindowMs, sumOfCalls } from '#plan/explain/usage/calls.ts';
+import { type CallCount, callWindowMs, sumOfCalls } from '#plan/explain/usage/error-rates.ts';
 import type { Clock } from '#platform/ports.ts';
 
 const steps = 30;

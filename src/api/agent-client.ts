@@ -14,7 +14,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { presentedLeaf } from '#pki/verify.ts';
-import { type InstanceCalls, parseCallCount } from '#plan/explain/usage/calls.ts';
+import { type InstanceCalls, parseCallCount } from '#plan/explain/usage/error-rates.ts';
 import { type History, parseHistory } from '#plan/explain/usage/history.ts';
 import { type NodeLoad, parseNodeLoad } from '#plan/explain/usage/usage.ts';
 import { type NodeVolume, parseNodeVolume } from '#plan/volumes/report.ts';

@@ -4,11 +4,11 @@
 // tunnel-protocol.ts defines GET /v1/tunnel, and image-protocol.ts GET /v1/images.
 //   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/explain/usage/usage.ts)
 //   GET /v1/usage/{service} → 200, {history} (src/plan/explain/usage/history.ts)
-//   GET /v1/usage/{service}/calls → 200, one InstanceCalls as JSON per line (src/plan/explain/usage/calls.ts)
+//   GET /v1/usage/{service}/calls → 200, one InstanceCalls as JSON per line (src/plan/explain/usage/error-rates.ts)
 //   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
 //   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends ArchiveAnswers, the client a tar file
-//   GET /v1/data?query=JSON → 200, {found: ForeignData[]} for a DataQuery (src/plan/volumes/foreign.ts)
+//   GET /v1/data?query=JSON → 200, {found: ForeignData[]} for a DataQuery (src/plan/volumes/outside-writers.ts)
 //   GET /v1/data/{stack} → 200, {found}: whether Docker Compose has data of a project with this name
 //   GET /v1/debug/{service}/{instance_id} → a websocket for a terminal; debug-protocol.ts defines it
 //   GET /v1/system → 200, OsFacts as JSON (src/plan/explain/doctor/os.ts)
@@ -18,7 +18,7 @@
 // node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not answer.
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { mostPeers } from '#plan/explain/doctor/pairs.ts';
-import { type DataQuery, isDataQuery } from '#plan/volumes/foreign.ts';
+import { type DataQuery, isDataQuery } from '#plan/volumes/outside-writers.ts';
 
 /** One line of an app's output. */
 export interface LogLine {

@@ -3,12 +3,12 @@
 import type { WebSocket } from 'ws';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
-import { type OsFacts, parseOsFacts } from '#plan/reboots/os.ts';
+import { type OsFacts, parseOsFacts } from '#plan/reboots/needs-reboot.ts';
 import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';
-import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
+import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import type { History } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
-import { type DataQuery, type ForeignData, isForeignData } from '#plan/volumes/foreign.ts';
+import { type DataQuery, type ForeignData, isForeignData } from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import {
   type AgentRequest,

@@ -3,7 +3,7 @@
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { internalCa, largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
-import type { ServiceTag } from '#plan/secrets/logins.ts';
+import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
 import { type ApiAnswer, type ApiCall, callApi } from './client.ts';
 import { openIdentity, type PersonOptions, withController } from './person.ts';

@@ -21,7 +21,7 @@
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
-import type { ServiceTag } from '#plan/secrets/logins.ts';
+import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 import type { Peer } from '#model/core/generated.ts';
 
 export const paths = {

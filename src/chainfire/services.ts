@@ -1,5 +1,5 @@
 // etcd's services and their methods. Other methods answer UNIMPLEMENTED with their name.
-import { shareAlarm } from '#plan/store/node-share.ts';
+import { shareAlarm } from '#plan/store/share-limits.ts';
 import { checkDelete, checkPut, checkRange, checkTransaction } from './data/checks.ts';
 import { permitDelete, permitLease, permitPut, permitRange, permitTransaction } from './auth/permissions.ts';
 import type { Actor } from './auth/users.ts';

@@ -5,7 +5,7 @@ import { runHere } from '#cli/testing/run.ts';
 import { createScratch } from '#e2e/harness/scratch.ts';
 import { keyOf, reportedKeyOf, reportsPrefix } from '#model/core/keys.ts';
 import { storeRoles, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
-import { parseShareAlarm } from '#plan/store/node-share.ts';
+import { parseShareAlarm } from '#plan/store/share-limits.ts';
 import { rangeRequest } from '#store/etcd/convert.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';

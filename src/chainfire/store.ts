@@ -5,7 +5,7 @@ import { statSync } from 'node:fs';
 import { PhotonError } from '#model/core/errors.ts';
 import { reportsPrefix } from '#model/core/keys.ts';
 import { isNodeUser } from '#plan/access/access-roles.ts';
-import { embeddedLimit, type Share, type ShareUsage, versionBytes } from '#plan/store/node-share.ts';
+import { embeddedLimit, type Share, type ShareUsage, versionBytes } from '#plan/store/share-limits.ts';
 import { type Data, followFormat, openDatabase } from './data/database.ts';
 import { History } from './data/history.ts';
 import { type Keep, RetentionPolicy } from './data/retention.ts';

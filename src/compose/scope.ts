@@ -1,7 +1,7 @@
 // Defines the input and the result of the rules that convert the keys of a service, and parses common values for them.
 import { parseBytes } from '#model/core/bytes.ts';
 import type { Run, Service } from '#model/core/generated.ts';
-import type { Place, RelativePath } from '#plan/stacks/places.ts';
+import type { Place, RelativePath } from '#plan/stacks/paths.ts';
 import type { Effect } from './file/findings.ts';
 import type { Variables } from './file/interpolate.ts';
 import type { Files } from './file/load.ts';

@@ -8,8 +8,8 @@ import type { LocalConnection } from '#plan/network/firewall/local-connections.t
 import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
 import type { ProbeTarget } from '#plan/apps/health/probing.ts';
-import type { RegistryPassword } from '#plan/secrets/logins.ts';
-import type { CallCount } from '#plan/explain/usage/calls.ts';
+import type { RegistryPassword } from '#plan/secrets/registry-logins.ts';
+import type { CallCount } from '#plan/explain/usage/error-rates.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import type { CheckFailure, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 

@@ -22,7 +22,7 @@ import {
   loopbackPortOf,
   mayConnect,
 } from '#plan/images/registry-addresses.ts';
-import type { RegistryPassword } from '#plan/secrets/logins.ts';
+import type { RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import { referenceOf, registryHostOf } from '#plan/images/reference.ts';
 import { loginAdvice, type RegistryLogin } from './login-for-image.ts';
 import {

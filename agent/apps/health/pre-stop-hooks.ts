@@ -1,7 +1,7 @@
 // Calls `pre_stop` of apps in the background: a call may take minutes, and no other work waits for it.
 // Guarantees: one call at a time per unit run. The result is saved before the app is stopped, so that a restarted agent does not call
 // again. An interrupted call is repeated. A call that has no connection when its unit ends gets none.
-import { runKey } from '#plan/apps/health/health.ts';
+import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import type { HookCall, HookTarget } from '#plan/core/node/snapshot.ts';
 import { contain } from '#platform/exceptions.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';

@@ -5,7 +5,7 @@ import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
-import { runKey } from '#plan/apps/health/health.ts';
+import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { Hooks } from './pre-stop-hooks.ts';
 import { Probes } from './probe-scheduler.ts';

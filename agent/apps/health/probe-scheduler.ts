@@ -9,7 +9,7 @@ import { contain } from '#platform/exceptions.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { BasePorts, Prober, ProbeResult, ProbeTarget, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
-import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/apps/health/health.ts';
+import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/apps/health/readiness-and-crashes.ts';
 import { checkProblem } from '#plan/apps/health/container-check.ts';
 import { type CheckTarget, checkTargetOf, probeTargetOf } from '#plan/apps/health/probing.ts';
 import type { Engines } from '#agent/core/engines.ts';

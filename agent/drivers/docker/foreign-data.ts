@@ -7,7 +7,7 @@ import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
-import { type DataQuery, type ForeignData, isSystemPath, refuseStart, sharingLabel } from '#plan/volumes/foreign.ts';
+import { type DataQuery, type ForeignData, isSystemPath, refuseStart, sharingLabel } from '#plan/volumes/outside-writers.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';

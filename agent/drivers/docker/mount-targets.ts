@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { lstat, mkdir, readlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
-import { memoryPrefixes } from '#agent/secrets/memory.ts';
+import { memoryPrefixes } from '#agent/secrets/memory-directory.ts';
 import { runtimeName } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { networkFiles } from '#model/apps/joins.ts';

@@ -4,7 +4,7 @@ import { constants } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
 import type { DriverName } from '#model/core/generated.ts';
 import type { Driver, StorageDirectories } from '#agent/core/driver.ts';
-import { isFull } from '#plan/volumes/disks.ts';
+import { isFull } from '#plan/volumes/disk-space.ts';
 import type { DiskSpace, UnusableDisk } from '#plan/core/node/snapshot.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { usageOfMachine } from '#plan/explain/usage/files.ts';

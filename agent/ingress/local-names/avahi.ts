@@ -2,7 +2,7 @@
 // Guarantees: the names end with this process. No call waits without a limit.
 import { connect } from 'node:net';
 import dbus from '@homebridge/dbus-native';
-import type { Lan } from '#plan/ingress/node/lan.ts';
+import type { Lan } from '#plan/ingress/node/local-names-interface.ts';
 import type { Announcement, Responder } from '#agent/core/local-network.ts';
 
 /** The package declares only some of its functions. */

@@ -4,7 +4,7 @@ import type { RemoteInfo } from 'node:dgram';
 import { getResponder } from '@homebridge/ciao';
 import { sha256Hex } from '#model/core/digest.ts';
 import { installPorts } from '#model/install/installation.ts';
-import type { Lan } from '#plan/ingress/node/lan.ts';
+import type { Lan } from '#plan/ingress/node/local-names-interface.ts';
 import { packetGuard } from './packet-guard.ts';
 import type { Announcement, Responder } from '#agent/core/local-network.ts';
 

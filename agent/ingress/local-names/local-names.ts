@@ -4,7 +4,7 @@ import type { NodeReport } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { isLocalName } from '#model/ingress/local-names.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
-import { chooseLan, type Lan } from '#plan/ingress/node/lan.ts';
+import { chooseLan, type Lan } from '#plan/ingress/node/local-names-interface.ts';
 import type { Timer } from '#platform/ports.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';

@@ -2,7 +2,7 @@
 import { access, readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { hasDefaultRoute, isCard, uplinkBridges } from '#agent/network/firewall/uplinks.ts';
-import type { MachineInterface } from '#plan/ingress/node/lan.ts';
+import type { MachineInterface } from '#plan/ingress/node/local-names-interface.ts';
 import type { LocalNetwork } from '#agent/core/local-network.ts';
 import { succeeds } from '#platform/promises.ts';
 

@@ -5,7 +5,7 @@ import { stringify } from 'smol-toml';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { parseSavedConfig, type SidecarConfig, type SidecarFile } from '#plan/core/node/sidecar-config.ts';
 import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#platform/ports.ts';
-import { parseCallCount } from '#plan/explain/usage/calls.ts';
+import { parseCallCount } from '#plan/explain/usage/error-rates.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
 import { sha256Hex } from '#model/core/digest.ts';

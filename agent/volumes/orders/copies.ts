@@ -15,7 +15,7 @@ import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import type { Clock, VolumeDirectories } from '#platform/ports.ts';
 import { replaceIfMissing } from '#agent/volumes/find-copy.ts';
 import type { OrderRun, OrderTools } from './handler.ts';
-import { processUsing } from './users.ts';
+import { processUsing } from './directory-in-use.ts';
 
 export interface CopiesOptions extends Pick<OrderTools, 'grantOf' | 'marks' | 'usersOf'> {
   clock: Clock;

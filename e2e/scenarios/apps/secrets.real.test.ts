@@ -5,7 +5,7 @@ import { get } from 'node:https';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import { openMemoryFiles } from '#agent/secrets/memory.ts';
+import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
 import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage, ensureNginxImage, nginxImage } from '#e2e/harness/images.ts';
 import { freePort } from '#e2e/harness/scratch.ts';

@@ -22,7 +22,7 @@ import {
 } from '#e2e/scenarios/support.ts';
 import type { Controller, MasterKeys } from '#model/core/generated.ts';
 import { MasterKeyFiles, masterKeyOf, writeMasterKey } from '#pki/ca/master-keys.ts';
-import { parseShare } from '#plan/secrets/shares.ts';
+import { parseShare } from '#plan/secrets/master-key-shares.ts';
 
 let cluster: Cluster;
 let shares: string[];

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { openMemoryFiles } from '#agent/secrets/memory.ts';
+import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
 import { callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
 import { type AgentHandle, type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';

@@ -9,7 +9,7 @@ import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { formatIn, formatMisfit, formatVersion } from '#model/store/format.ts';
-import { kindOfKey } from '#plan/store/migration.ts';
+import { kindOfKey } from '#plan/store/copy-order.ts';
 import { isDiskFull, Reserve } from './disk-reserve.ts';
 import { checkFile, damaged } from './file.ts';
 import type { Tree, Trees } from './history.ts';

@@ -2,7 +2,7 @@
 // Guarantees: the counts are written in the transaction of the versions, so they hold after a rollback and after a restart. They depend
 // only on the keys, not on the writer.
 import type { Database } from 'lmdb';
-import { type Share, type SharePart, shareOf, versionBytes } from '#plan/store/node-share.ts';
+import { type Share, type SharePart, shareOf, versionBytes } from '#plan/store/share-limits.ts';
 
 const countLength = 6;
 /** Keeps every byte of a key. */

@@ -3,7 +3,7 @@ import type { Command } from '@commander-js/extra-typings';
 import { age } from '#model/core/duration.ts';
 import type { Event, ServiceInstance } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { hasFailed } from '#plan/logs/subjects.ts';
+import { hasFailed } from '#plan/logs/select-instances.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import type { Explanation, Obstacle } from '#plan/explain/why/parts.ts';
 import type { Context } from '#cli/core/context.ts';

@@ -1,7 +1,7 @@
 // The error rates of a rollout with canaries, for `rollout status` and `why`.
 import { asPhotonError } from '#model/core/errors.ts';
 import type { CanaryCalls } from '#ops/explain/canary.ts';
-import { describeCalls } from '#plan/explain/usage/calls.ts';
+import { describeCalls } from '#plan/explain/usage/error-rates.ts';
 import type { Context } from '#cli/core/context.ts';
 
 /** Reads the error rates. Never rejects: the rest of the answer is useful without the figures. */

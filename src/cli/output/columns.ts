@@ -9,7 +9,7 @@ import { runOf } from '#model/apps/run.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { statedAccessOf } from '#plan/network/policies/access-policy.ts';
-import { tokenState } from '#plan/nodes/admission.ts';
+import { tokenState } from '#plan/nodes/join-admission.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { age } from '#model/core/duration.ts';
 import type { Problem } from '#model/core/problem.ts';

@@ -7,7 +7,7 @@ import { readValid } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { MasterKeyFiles } from '#pki/ca/master-keys.ts';
 import { backupKeysText } from '#pki/ca/recovery-file.ts';
-import { backupName } from '#plan/install/recovery/backups.ts';
+import { backupName } from '#plan/install/recovery/cluster-backups.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { sendClusterBackup } from '#store/secrets/cluster-backups.ts';
 import { Vault } from '#store/secrets/vault.ts';

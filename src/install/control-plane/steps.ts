@@ -10,7 +10,7 @@ import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { clientUrl, type ControllerFile, controllerFileFor, passphraseFile } from '#plan/install/control-plane.ts';
-import { failure } from '#plan/install/machine.ts';
+import { failure } from '#plan/install/machine-checks.ts';
 import { storeFiles } from '#plan/store/store-tls.ts';
 import { readTable } from '#platform/config.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';

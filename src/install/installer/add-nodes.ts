@@ -15,7 +15,7 @@ import {
   readRemote,
   refuseOtherInstallation,
   type RemoteMachine,
-} from '#plan/install/remote.ts';
+} from '#plan/install/node-add.ts';
 import { checkFit } from '#plan/install/upgrade/upgrade.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#install/machine/admin.ts';

@@ -12,7 +12,7 @@ import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
 import { defaultConfigFile, defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
 import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';
-import { daemonJson, startablePrograms } from '#plan/install/machine.ts';
+import { daemonJson, startablePrograms } from '#plan/install/machine-checks.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { hasDocker } from '#platform/system/docker-presence.ts';
 import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts';

@@ -3,7 +3,7 @@ import { realpath, stat, chmod } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Trouble } from '#plan/core/finding.ts';
-import { daemonJson, describeMachineChange, type MachineChange, planMachine } from '#plan/install/machine.ts';
+import { daemonJson, describeMachineChange, type MachineChange, planMachine } from '#plan/install/machine-checks.ts';
 import { ufwComment } from '#plan/install/ufw.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { runUfw } from '#platform/system/ufw.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { ClusterMeta } from '#model/core/generated.ts';
 import { installPorts, type UnitProgram, unitPrograms } from '#model/install/installation.ts';
 import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
-import type { DesiredState } from '#plan/apps/instances/memory.ts';
+import type { DesiredState } from '#plan/apps/instances/remembered.ts';
 import { type HealthSection, readTable } from '#platform/config.ts';
 import { parseListen } from '#platform/net/health-server.ts';
 import { exchange } from '#platform/net/http-request.ts';

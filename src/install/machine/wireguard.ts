@@ -2,7 +2,7 @@
 import { installPaths, wireguardUnit } from '#model/install/installation.ts';
 import { type AgentPaths, defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
 import type { MeshPlace } from '#plan/install/wireguard.ts';
-import { firstWireguardState, type WireguardState } from '#plan/network/wireguard/interface.ts';
+import { firstWireguardState, type WireguardState } from '#plan/network/wireguard/peers.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { startUnit } from '#platform/system/release.ts';
 import {

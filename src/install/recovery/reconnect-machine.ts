@@ -7,7 +7,7 @@ import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { etcdPaths, installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
 import { type AgentPaths, defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
-import type { DesiredState } from '#plan/apps/instances/memory.ts';
+import type { DesiredState } from '#plan/apps/instances/remembered.ts';
 import type { NodeState } from '#plan/install/recovery/restore.ts';
 import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { type ClusterSection, readTable } from '#platform/config.ts';

@@ -5,7 +5,7 @@ import type { Clock } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { formatIn, formatVersion, oldestFormat, formatError, unsupportedFormatIn } from '#model/store/format.ts';
 import { clusterIn } from '#model/core/keys.ts';
-import { isChainAhead, kindOfKey, withRaisedEpoch } from '#plan/store/migration.ts';
+import { isChainAhead, kindOfKey, withRaisedEpoch } from '#plan/store/copy-order.ts';
 import type { SavedUsers } from '#plan/access/user-changes.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { compareSums, type Item, type Sum, Transfer } from '#store/etcd/copy.ts';

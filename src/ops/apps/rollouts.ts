@@ -1,14 +1,14 @@
 // Shows and controls the rollouts of a service.
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
 import { healthOfRevision, updateSettingsOf } from '#model/apps/defaults.ts';
-import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
+import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { isPromoted, nextNumber, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
-import { secretsOf } from '#plan/secrets/used.ts';
+import { secretsOf } from '#plan/secrets/consumers.ts';
 import { withKeptImage, withPin } from '#plan/databases/kept-image.ts';
 import type { UpdateOptions } from '#store/update.ts';
 import type { OpContext } from '#ops/core/context.ts';

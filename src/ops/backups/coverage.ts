@@ -6,7 +6,7 @@ import { changeRecord } from '#ops/store/change.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf } from '#plan/backups/settings.ts';
-import { dataOf } from '#plan/backups/subject.ts';
+import { dataOf } from '#plan/backups/slot-data.ts';
 
 /**
  * Includes or excludes the volume or bind mount of this name, or else all those of the service of this name. Throws `not_found`,

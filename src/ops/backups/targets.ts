@@ -11,9 +11,9 @@ import { idOf } from '#ops/store/kinds.ts';
 import { checkExists, readRecord } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { minRetentionDaysOf } from '#plan/backups/keep.ts';
+import { minRetentionDaysOf } from '#plan/backups/retention.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
-import { sourcesOf } from '#plan/backups/subject.ts';
+import { sourcesOf } from '#plan/backups/slot-data.ts';
 import { parseTargetKeys, type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 

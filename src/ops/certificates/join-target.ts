@@ -4,7 +4,7 @@ import type { JoinToken, Labels } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { refuseNodeFlags } from '#plan/install/flags.ts';
 import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
-import { isCertified, type ClaimedNode } from '#plan/nodes/admission.ts';
+import { isCertified, type ClaimedNode } from '#plan/nodes/join-admission.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';

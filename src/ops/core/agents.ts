@@ -5,12 +5,12 @@ import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from './context.ts';
-import type { OsFacts } from '#plan/reboots/os.ts';
+import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
-import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
+import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import type { History } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
-import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
+import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 

@@ -2,7 +2,7 @@
 import type { SecretContent, SecretId } from '#model/secrets/secrets.ts';
 import type { OpContext } from './context.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
-import type { ServiceTag } from '#plan/secrets/logins.ts';
+import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 
 /** One person's access to secrets. Each call throws `api_unreachable` if no controller answers, and `api_denied` for a viewer. */
 export interface Secrets {

@@ -19,7 +19,7 @@ import type { Database } from '#model/databases/requests.ts';
 import { restartsForPassword, type RotationPhase, rotationPhases, secretOfPhase } from '#plan/databases/rotation-steps.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
-import { secretsOf } from '#plan/secrets/used.ts';
+import { secretsOf } from '#plan/secrets/consumers.ts';
 import { readLastChange, requestChange, type RequestedChange } from './change.ts';
 import { newPassword, readLogins } from './provide.ts';
 import { readServer } from './servers.ts';

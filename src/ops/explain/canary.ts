@@ -4,7 +4,7 @@ import { desiredOf } from '#model/apps/defaults.ts';
 import { readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
-import { callsByRevision, type RevisionCalls } from '#plan/explain/usage/calls.ts';
+import { callsByRevision, type RevisionCalls } from '#plan/explain/usage/error-rates.ts';
 import type { AgentsContext, Unanswered } from '#ops/core/agents.ts';
 import { askNodes } from './usage.ts';
 

@@ -9,7 +9,7 @@ import { outputsOf } from '#ops/jobs/output.ts';
 import { runsOf } from '#ops/jobs/runs.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
-import { hasFailed } from '#plan/logs/subjects.ts';
+import { hasFailed } from '#plan/logs/select-instances.ts';
 import { findGone } from '#ops/logs/gone.ts';
 
 const query = { follow: false, tail: 10 };

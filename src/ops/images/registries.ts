@@ -1,7 +1,7 @@
 // Saves, lists and deletes the cluster's logins for registries. No operation returns a login.
 import { PhotonError } from '#model/core/errors.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
-import { isRegistryHost, loginId, loginIn, passwordProblem, type RegistryPassword } from '#plan/secrets/logins.ts';
+import { isRegistryHost, loginId, loginIn, passwordProblem, type RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists, readRecords } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';

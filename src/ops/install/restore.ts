@@ -1,7 +1,7 @@
 // What follows the restore of a cluster from its backup, or a new address of its first machine.
 import { PhotonError } from '#model/core/errors.ts';
 import { nodeAtAddress, type Restore, type Restored } from '#plan/install/recovery/restore.ts';
-import { raisedEpoch } from '#plan/store/migration.ts';
+import { raisedEpoch } from '#plan/store/copy-order.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';

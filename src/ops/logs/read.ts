@@ -8,7 +8,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { findKind, parseIds } from '#ops/store/kinds.ts';
 import { checkExists, readOne } from '#ops/store/read.ts';
 import { withMirror } from '#ops/core/stream.ts';
-import type { LogSubject } from '#plan/logs/subjects.ts';
+import type { LogSubject } from '#plan/logs/select-instances.ts';
 import { type LogEvent, LogMerger } from './merger.ts';
 import { LogReader } from './reader.ts';
 

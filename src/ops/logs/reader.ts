@@ -10,7 +10,7 @@ import { type Agents, type PlacedInstance, whenAborted } from '#ops/core/agents.
 import type { OpContext } from '#ops/core/context.ts';
 import { findRecords, listKind, notFound, readExisting, readRecords } from '#ops/store/read.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
-import { isSelected, type LogSubject } from '#plan/logs/subjects.ts';
+import { isSelected, type LogSubject } from '#plan/logs/select-instances.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { findGone } from './gone.ts';
 import type { LogMerger, MergerInput } from './merger.ts';

@@ -4,7 +4,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { WaitingMachine } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { type JoinRefusal, checkNodeId, nodeIdOf, nodeOfMachine } from '#plan/nodes/admission.ts';
+import { type JoinRefusal, checkNodeId, nodeIdOf, nodeOfMachine } from '#plan/nodes/join-admission.ts';
 import { isMachine } from '#plan/nodes/waiting-machines.ts';
 import type { Write } from '#store/commit.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';

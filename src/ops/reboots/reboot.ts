@@ -11,7 +11,7 @@ import { readSnapshot } from '#ops/store/snapshot.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows, type Row } from '#ops/store/wait-rows.ts';
 import type { RebootStep } from '#plan/reboots/impact.ts';
-import { planReboot, type RebootPlan, refuseOtherReboot } from '#plan/reboots/plan.ts';
+import { planReboot, type RebootPlan, refuseOtherReboot } from '#plan/reboots/order.ts';
 import type { RollingReboot } from '#model/core/generated.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -22,7 +22,7 @@ import { differences } from '#ops/store/differences.ts';
 import { nameOf } from '#ops/store/kinds.ts';
 import { readEntries, readRecord } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
-import { secretsOf } from '#plan/secrets/used.ts';
+import { secretsOf } from '#plan/secrets/consumers.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import type { Secrets } from '#ops/core/secret-values.ts';

@@ -4,7 +4,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { type KeyAnswer, type KeyRequest, rotationStep } from '#plan/secrets/master-keys.ts';
-import { parseShare } from '#plan/secrets/shares.ts';
+import { parseShare } from '#plan/secrets/master-key-shares.ts';
 
 export interface KeysContext extends OpContext {
   /** Asks the first controller that answers, or the one with these addresses. Throws `api_unreachable`, and `api_denied` below the role operator. */

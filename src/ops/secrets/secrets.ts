@@ -19,7 +19,7 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { hasSecret, readValid } from '#ops/store/change.ts';
 import { checkExists, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
-import { routeSecretsOf, secretsOf } from '#plan/secrets/used.ts';
+import { routeSecretsOf, secretsOf } from '#plan/secrets/consumers.ts';
 import { findUsers } from '#store/secrets/uses.ts';
 import { planSecrets, recordOfSecret, writeSecrets } from './change.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';

@@ -13,7 +13,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { documentOf } from '#ops/store/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
-import type { Existing } from '#plan/stacks/existing.ts';
+import type { Existing } from '#plan/stacks/existing-data.ts';
 import type { FindingEvent } from './events.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 

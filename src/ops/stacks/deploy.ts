@@ -32,7 +32,7 @@ import { serviceRows } from '#ops/apps/wait/services.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
 import { grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
-import { type DataChoice, twinsOf } from '#plan/stacks/existing.ts';
+import { type DataChoice, twinsOf } from '#plan/stacks/existing-data.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';

@@ -13,7 +13,7 @@ import { listKind } from '#ops/store/read.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { isWithin } from '#model/core/path.ts';
-import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/places.ts';
+import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/paths.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { recordsIn } from '#plan/core/entries.ts';
 

@@ -8,8 +8,8 @@ import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
-import type { DataChoice } from '#plan/stacks/existing.ts';
-import { type ForeignData, isForeignData } from '#plan/volumes/foreign.ts';
+import type { DataChoice } from '#plan/stacks/existing-data.ts';
+import { type ForeignData, isForeignData } from '#plan/volumes/outside-writers.ts';
 import { deleteStack } from './delete.ts';
 import { deployStack } from './deploy.ts';
 

@@ -6,7 +6,7 @@ import type { Node } from '#model/core/generated.ts';
 import { type Agents, type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
-import { decideExisting, type Existing, type ExistingFacts, hasRun, ignoring, refusal, searchFor } from '#plan/stacks/existing.ts';
+import { decideExisting, type Existing, type ExistingFacts, hasRun, ignoring, refusal, searchFor } from '#plan/stacks/existing-data.ts';
 
 const limits = { limitMs: 45_000, atOnce: 32 };
 

@@ -6,7 +6,7 @@ import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import type { Change } from '#ops/write/change.ts';
 import { readInstances, unusedDataNote } from '#ops/write/warnings.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { type ExistingFacts, ignoring, refusal } from '#plan/stacks/existing.ts';
+import { type ExistingFacts, ignoring, refusal } from '#plan/stacks/existing-data.ts';
 import { isHandedOver, leftByPath, leftByRename, leftByUpdate } from '#plan/volumes/left-behind.ts';
 
 export interface LeftFacts extends ExistingFacts {

@@ -8,7 +8,7 @@ import { GrantRecords } from '#ops/write/grant-records.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
-import type { ServiceTag } from '#plan/secrets/logins.ts';
+import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 import { decidePull, type PullFacts, type PullPolicy, tagToAsk } from '#plan/stacks/pulls.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';

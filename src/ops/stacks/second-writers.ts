@@ -5,8 +5,8 @@ import type { Service } from '#model/core/generated.ts';
 import type { Change } from '#ops/write/change.ts';
 import { readInstances } from '#ops/write/warnings.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { refusal } from '#plan/stacks/existing.ts';
-import { mayRun } from '#plan/stacks/places.ts';
+import { refusal } from '#plan/stacks/existing-data.ts';
+import { mayRun } from '#plan/stacks/paths.ts';
 import { writtenByOthers } from '#plan/volumes/second-writers.ts';
 import type { LeftFacts } from './left-behind.ts';
 

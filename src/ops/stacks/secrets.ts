@@ -16,7 +16,7 @@ import { type Found, listKind, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { recordOfSecret } from '#ops/secrets/change.ts';
 import { type Secrets, type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { keepsData } from '#plan/secrets/used.ts';
+import { keepsData } from '#plan/secrets/consumers.ts';
 import { findUsers } from '#store/secrets/uses.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { keyIdsOf, recordsIn } from '#plan/core/entries.ts';

@@ -9,7 +9,7 @@ import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
-import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/request.ts';
+import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { type UpdateOptions, updateRecord } from '#store/update.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { commitChange, commitWrite, retryOnConflict } from './audited-commit.ts';

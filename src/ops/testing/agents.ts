@@ -7,12 +7,12 @@ import { keyOf } from '#model/core/keys.ts';
 import type { Agents, PlacedInstance } from '#ops/core/agents.ts';
 import type { ImagesContext } from '#ops/images/push.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import type { OsFacts } from '#plan/reboots/os.ts';
+import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
-import type { InstanceCalls } from '#plan/explain/usage/calls.ts';
+import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import { type History, usageByService } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
-import type { DataQuery, ForeignData } from '#plan/volumes/foreign.ts';
+import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { putAs } from './context.ts';
 

@@ -10,7 +10,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { refuseScaledServer } from './database-guards.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { changeBeyondQuota } from '#plan/placement/quotas.ts';
-import { changeBeyondSize } from '#plan/placement/sizes.ts';
+import { changeBeyondSize } from '#plan/placement/spec-size-limits.ts';
 
 /** In one request to the API. Its checks compare records with each other, and each two services on a network have two policies. */
 const mostRecords = 5000;

@@ -12,7 +12,7 @@ import { testWrite } from '#ops/store/write-access.ts';
 import { grantsDuring, type InUse, type Requested, reservedAfter } from '#plan/apps/services/grant-changes.ts';
 import type { OthersSecret } from '#plan/grants/describe-access.ts';
 import { type Reserved, reservedBy } from '#plan/grants/reserved.ts';
-import { secretsOf } from '#plan/secrets/used.ts';
+import { secretsOf } from '#plan/secrets/consumers.ts';
 import { entryIn } from '#plan/core/entries.ts';
 
 /** A record that an operation is about to write. */

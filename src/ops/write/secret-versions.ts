@@ -6,7 +6,7 @@ import { explainReason } from '#model/explain/reasons.ts';
 import { isOfDeployment, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readRecords } from '#ops/store/read.ts';
-import { routeSecretsOf, secretsOf } from '#plan/secrets/used.ts';
+import { routeSecretsOf, secretsOf } from '#plan/secrets/consumers.ts';
 import { secretMissing, withVersions } from '#plan/secrets/versions.ts';
 
 /** The versions of a secret, the current one first; empty if it does not exist. */

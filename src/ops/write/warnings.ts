@@ -22,7 +22,7 @@ import { copiesChangingFiles, settingsTablesOf } from '#plan/backups/settings.ts
 import { cycleOf } from '#plan/apps/services/dependencies.ts';
 import { duplicateInstancesWarning } from '#plan/nodes/disconnect.ts';
 import { missingModuleDriver } from '#plan/placement/filters.ts';
-import { describeConflict, settleRoutes } from '#plan/ingress/cluster/ingress.ts';
+import { describeConflict, settleRoutes } from '#plan/ingress/cluster/routes.ts';
 import { settleStreams, streamClaims } from '#plan/ingress/cluster/streams.ts';
 import { type AccessQuery, decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';

@@ -9,7 +9,7 @@ import { prefixOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
-import { requestIn } from '#plan/apps/rollouts/request.ts';
+import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
 import { commitGranted, confirmedGrants, type GrantChange } from './grants.ts';

@@ -5,7 +5,7 @@ import { isObject } from '#model/core/json.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
-import { loginIn } from '#plan/secrets/logins.ts';
+import { loginIn } from '#plan/secrets/registry-logins.ts';
 import type { PersonRole } from './person.ts';
 import type { StackScope } from './stack-scope.ts';
 

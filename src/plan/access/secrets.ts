@@ -1,7 +1,7 @@
 // Decides what a user may do with a secret. Pure.
 import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
 import { clusterScope, isAlertSecret, isOidcSecret, type SecretId } from '#model/secrets/secrets.ts';
-import { loginIn } from '#plan/secrets/logins.ts';
+import { loginIn } from '#plan/secrets/registry-logins.ts';
 import type { PersonRole } from '#plan/access/person.ts';
 
 /** Returns why the user may not read, compare or change a secret; undefined if that is allowed. */

@@ -10,10 +10,10 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import { joinWarnings, lossWarning } from './findings.ts';
-import { type Snapshot, withLastOf } from './keep.ts';
+import { type Snapshot, withLastOf } from './retention.ts';
 import { isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
-import { assignmentOf, isMoving } from './subject.ts';
+import { assignmentOf, isMoving } from './slot-data.ts';
 
 const hourMs = 3_600_000;
 const longest = { attemptMs: 24 * hourMs, holdMs: hourMs };

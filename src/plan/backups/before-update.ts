@@ -3,7 +3,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import type { BackUpBeforeUpdate } from '#plan/apps/replicas/managed-service.ts';
 import { requestBackup } from './requests.ts';
 import { coverageOf } from './settings.ts';
-import { dataOf } from './subject.ts';
+import { dataOf } from './slot-data.ts';
 
 /** Requests the backup that precedes an update, and returns its progress. */
 export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revision, digest) => {

@@ -3,7 +3,7 @@
 import { sameJson } from '#model/core/json.ts';
 import type { Assignment, Run, VolumeOrder } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
-import type { DatabaseKind } from '#plan/volumes/databases.ts';
+import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 import { mongo } from './scripts/mongo.ts';
 import { mysql } from './scripts/mysql.ts';
 import { postgres } from './scripts/postgres.ts';

@@ -7,7 +7,7 @@ import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { EventNote } from '#plan/core/event.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
-import type { Snapshot } from './keep.ts';
+import type { Snapshot } from './retention.ts';
 
 /** An attempt may wait for those of its stack, for a rollout, or for a node that reboots. */
 const graceMs = 3_600_000;

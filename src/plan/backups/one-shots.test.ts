@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Run } from '#model/core/generated.ts';
 import { orderAppOf, loadOf } from './dumps.ts';
-import { kindOfImage } from '#plan/volumes/databases.ts';
+import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { appSpecOf, specBesideApp, configuredFilesOf, specForLoad, loadedFilesOf, snapshotPathOf } from './one-shots.ts';
 
 function parts(run: Run) {

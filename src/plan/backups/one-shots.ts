@@ -5,11 +5,11 @@ import { capabilitiesOf, containerOptionsOf, dockerCapabilities, resolveRun } fr
 import { sha256Hex } from '#model/core/digest.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { dataDirectoryOf, dumpMount, initDirectory, loadedPatternsOf, type OrderApp, type Work } from './dumps.ts';
-import type { DatabaseKind } from '#plan/volumes/databases.ts';
-import { unitSecretsOf } from '#plan/secrets/contents.ts';
+import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
+import { unitSecretsOf } from '#plan/secrets/files-and-variables.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
 import { joinedResolvConfOf } from '#plan/network/names/resolv-conf.ts';
-import { volumesOf } from '#plan/apps/instances/instance.ts';
+import { volumesOf } from '#plan/apps/instances/next-step.ts';
 import { cgroupNameOf, tableOf } from '#plan/network/firewall/table-names.ts';
 
 export interface OneShotPlace {

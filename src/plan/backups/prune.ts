@@ -9,7 +9,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { joinWarnings, lossWarning } from './findings.ts';
 import { isRemote, repositoryOf } from './repository.ts';
 import { whyReadOnly } from './settings.ts';
-import { isMoving } from './subject.ts';
+import { isMoving } from './slot-data.ts';
 
 const longestMs = 6 * 3_600_000;
 

@@ -5,7 +5,7 @@ import type { ParsedEntry } from '#model/store/entry.ts';
 import type { BackupSettings, BackupTarget, ClusterMeta, Service } from '#model/core/generated.ts';
 import type { Schedule } from '#plan/core/cluster/snapshot.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
-import { kindOfImage } from '#plan/volumes/databases.ts';
+import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { isRemote } from './repository.ts';
 
 /** What the settings depend on, besides the service. */

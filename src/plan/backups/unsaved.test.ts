@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { BackupSettings, ClusterMeta, Run, Service, Volume } from '#model/core/generated.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { SettingsTables } from './settings.ts';
-import { sourcesOf } from './subject.ts';
+import { sourcesOf } from './slot-data.ts';
 import { unsavedData } from './unsaved.ts';
 
 const at = '2026-12-01T00:00:00Z';

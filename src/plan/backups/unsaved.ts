@@ -7,7 +7,7 @@ import { copiesOf, databaseSuffix } from '#plan/volumes/copy-ids.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf, type SettingsTables } from './settings.ts';
-import { usedSourcesOf } from './subject.ts';
+import { usedSourcesOf } from './slot-data.ts';
 
 /** Returns, by the name of each service with such data, why it has no backups or cannot be recovered. */
 export function unsavedData(

@@ -3,7 +3,7 @@
 import type { Steps } from '#plan/core/node/local-instance.ts';
 import { timestamp } from '#model/core/time.ts';
 import { nodeDeleted } from './revocation.ts';
-import { isReplaceDue, whyReplaced } from './replacement.ts';
+import { isReplaceDue, whyReplaced } from './replace-revoked.ts';
 import type { CertificateView, IdentityView, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 export const identityKey = 'identity';

@@ -7,7 +7,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { findCrashLoop } from '#plan/apps/rollouts/crash-loops.ts';
 import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
 import { failedProgressOf, type Progress, progressOf } from '#plan/apps/rollouts/progress.ts';
-import { requestedReplicas } from '#plan/apps/rollouts/request.ts';
+import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';

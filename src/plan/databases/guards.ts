@@ -2,7 +2,7 @@
 // Guarantees: no refusal prevents a repair, or names a stack that the user cannot read.
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import type { Backup, Service } from '#model/core/generated.ts';
-import { commandOf, runsDatabase } from '#plan/volumes/databases.ts';
+import { commandOf, runsDatabase } from '#plan/volumes/database-detection.ts';
 import { consumersOfDatabase, databasesOn, sqlNameOf } from './records.ts';
 import { type Database, requestedDatabasesOf } from '#model/databases/requests.ts';
 import { marker } from '#model/databases/marker.ts';

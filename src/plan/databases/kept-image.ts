@@ -3,7 +3,7 @@ import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import { requestedRevision } from '#plan/apps/rollouts/requested-revision.ts';
 import { isTagged, referenceOf, registryHostOf } from '#plan/images/reference.ts';
 import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addresses.ts';
-import { holdsDatabase } from '#plan/volumes/databases.ts';
+import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { isOfDatabase } from './records.ts';
 
 /** Returns the tag of a service; undefined if its image is a digest or an id, or one that only the machines have. */

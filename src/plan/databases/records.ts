@@ -7,7 +7,7 @@ import { marker } from '#model/databases/marker.ts';
 import { type Database, requestedDatabasesOf, shortNameOf, urlSecretOf } from '#model/databases/requests.ts';
 import { secretScopeOf, type SecretId, secretKey } from '#model/secrets/secrets.ts';
 import { shortened } from '#model/apps/unit-names.ts';
-import { secretsOf } from '#plan/secrets/used.ts';
+import { secretsOf } from '#plan/secrets/consumers.ts';
 import { type Engine, loginsFile, parseImage } from './engines.ts';
 
 /** A service that `db create` made. */

@@ -14,7 +14,7 @@ import { replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
-import { secretsOf } from '#plan/secrets/used.ts';
+import { secretsOf } from '#plan/secrets/consumers.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { withKeptImage } from './kept-image.ts';

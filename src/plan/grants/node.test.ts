@@ -5,7 +5,7 @@ import type { Assignment, Grant } from '#model/core/generated.ts';
 import { workloadOfAssignment } from './grants.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
-import { type DesiredState, desiredStateAfter } from '#plan/apps/instances/memory.ts';
+import { type DesiredState, desiredStateAfter } from '#plan/apps/instances/remembered.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import { applied, assignment, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { nothingReserved } from './reserved.ts';

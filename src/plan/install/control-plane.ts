@@ -5,7 +5,7 @@ import { etcdPaths, installPaths, installPorts } from '#model/install/installati
 import { type StoreLimit, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import { storeFiles } from '#plan/store/store-tls.ts';
 import type { MachineFacts } from './facts.ts';
-import { failure, type MachineChange, type Planned, planMachine, warning } from './machine.ts';
+import { failure, type MachineChange, type Planned, planMachine, warning } from './machine-checks.ts';
 import { apiInMesh, type MeshPlace } from './wireguard.ts';
 
 export interface Member {

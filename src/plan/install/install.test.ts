@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { parseSubnet, type Subnet } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { type InstallRequest, planInstall } from './install.ts';
-import { planMachine, startablePrograms } from './machine.ts';
+import { planMachine, startablePrograms } from './machine-checks.ts';
 
 const all = ['photoncloud-chainfire', 'photoncloud-controller', 'photoncloud-agent'] as const;
 const networks = (...cidrs: string[]): Subnet[] => cidrs.flatMap((cidr) => parseSubnet(cidr) ?? []);

@@ -4,7 +4,7 @@ import { installPaths, installPorts, type UnitProgram, unitProgramNames, unitPro
 import type { Trouble } from '#plan/core/finding.ts';
 import { subnetText } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
-import { describeMachineChange, failure, type MachineChange, type Planned, planMachine } from './machine.ts';
+import { describeMachineChange, failure, type MachineChange, type Planned, planMachine } from './machine-checks.ts';
 import { freeRange, networkIn, serviceRanges } from './ranges.ts';
 import { type MeshPlace, type WireguardFacts, wireguardTroubles } from './wireguard.ts';
 import { endpointAt } from '#model/network/wireguard.ts';

@@ -3,8 +3,8 @@ import { installPorts } from '#model/install/installation.ts';
 import { wireguardPort } from '#model/network/wireguard.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { type Subnet, subnetText } from '#plan/core/subnet.ts';
-import { otherPeersOf, type WireguardState } from '#plan/network/wireguard/interface.ts';
-import { failure, warning } from './machine.ts';
+import { otherPeersOf, type WireguardState } from '#plan/network/wireguard/peers.ts';
+import { failure, warning } from './machine-checks.ts';
 import { networkIn } from './ranges.ts';
 
 export interface WireguardFacts {

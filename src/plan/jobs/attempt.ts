@@ -16,7 +16,7 @@ import { decideOrphan, restoreOrphan } from '#plan/apps/services/orphans.ts';
 import { passVersions, replaceTakenControl } from '#plan/apps/services/sync-assignments.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
-import { type Step, type Task, waitFor, wake } from './step.ts';
+import { type Step, type Task, waitFor, wake } from './run-transaction.ts';
 import { restoreTask } from './task.ts';
 
 /** The state of an attempt. */

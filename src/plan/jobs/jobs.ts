@@ -16,7 +16,7 @@ import { loginWait } from '#plan/apps/rollouts/revision-image.ts';
 import { deleteOldRevisions } from '#plan/apps/rollouts/revisions.ts';
 import { advanceRun, hasEnded } from './run.ts';
 import { planSchedule } from './schedule.ts';
-import type { JobPass } from './step.ts';
+import type { JobPass } from './run-transaction.ts';
 import type { ServiceReport } from '#plan/core/cluster/status.ts';
 
 /** Plans the runs of a job, and returns its status. */

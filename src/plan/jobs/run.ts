@@ -15,7 +15,7 @@ import { endInstance } from '#plan/apps/services/ending.ts';
 import { secretWait } from '#plan/apps/services/secrets.ts';
 import { sameJson } from '#model/core/json.ts';
 import { advanceAttempt } from './attempt.ts';
-import { beginStep, type JobPass, type Step, type Task, wake } from './step.ts';
+import { beginStep, type JobPass, type Step, type Task, wake } from './run-transaction.ts';
 import { startTasks } from './task.ts';
 
 type Ending = NonNullable<JobRun['ending']>;

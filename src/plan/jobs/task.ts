@@ -6,7 +6,7 @@ import type { Assignment, Run, Service, ServiceInstance } from '#model/core/gene
 import { explain, reasonFields, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { replace } from '#plan/core/cluster/context.ts';
-import { isUnfit } from '#plan/nodes/faults.ts';
+import { isUnfit } from '#plan/nodes/unfit.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { placementRequestOf } from '#plan/placement/request.ts';
 import { type Placement, Placer } from '#plan/placement/placer.ts';
@@ -21,7 +21,7 @@ import { type InstanceView, newInstanceId } from '#plan/apps/instances/instance-
 import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
 import { sameJson } from '#model/core/json.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
-import { type JobPass, type Step, type Task, waitFor, wake } from './step.ts';
+import { type JobPass, type Step, type Task, waitFor, wake } from './run-transaction.ts';
 
 /** Starts due tasks as long as there is room. */
 export function startTasks(step: Step): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { type LogSource, nextSource } from './order.ts';
-import { isSelected, type LogSubject } from './subjects.ts';
+import { isSelected, type LogSubject } from './select-instances.ts';
 
 const instance = (service: string, id: string, run?: string): ServiceInstance => ({
   service,

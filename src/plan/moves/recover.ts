@@ -7,7 +7,7 @@ import type { Move } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
-import { sourcesOf } from '#plan/backups/subject.ts';
+import { sourcesOf } from '#plan/backups/slot-data.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { heldUntilMs, lostSinceOf, stoppedAfterS } from '#plan/nodes/disconnect.ts';

@@ -7,7 +7,7 @@ import { restoreCommand } from '#model/core/commands.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { backupSettingsOf, coverageOf, isSingleFile } from '#plan/backups/settings.ts';
-import { usedSourcesOf } from '#plan/backups/subject.ts';
+import { usedSourcesOf } from '#plan/backups/slot-data.ts';
 import { whyNotEmpty } from '#plan/backups/unsaved.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';

@@ -11,7 +11,7 @@ import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { orderAppOf } from '#plan/backups/dumps.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
-import { whyNotLoaded } from '#plan/backups/subject.ts';
+import { whyNotLoaded } from '#plan/backups/slot-data.ts';
 import { agentAbsentGuard, replace } from '#plan/core/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { startWait } from '#plan/apps/services/grants.ts';

@@ -7,7 +7,7 @@ import type { DriverName, Node } from '#model/core/generated.ts';
 import type { InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
 import type { NodeView, NodeViews } from '#plan/core/cluster/node-view.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { faultsOf } from './faults.ts';
+import { faultsOf } from './unfit.ts';
 
 /** Returns the health of all nodes, and whether so many are lost that nothing may move. */
 export function viewNodes(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings): NodeViews {

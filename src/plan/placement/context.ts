@@ -6,7 +6,7 @@ import type { Explained } from '#model/explain/reasons.ts';
 import type { ImageQuestion } from '#plan/core/cluster/snapshot.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
-import type { AgentAddress } from '#plan/nodes/address.ts';
+import type { AgentAddress } from '#plan/nodes/stated-address.ts';
 import type { Hold } from '#plan/volumes/holds.ts';
 import type { VolumeContext } from '#plan/volumes/placement.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
@@ -25,8 +25,8 @@ import { ClusterUsage } from './cluster-usage.ts';
 import { joinGroupsOf } from './join-groups.ts';
 import type { Fleet } from './node-usage.ts';
 import { StackQuotas } from './quotas.ts';
-import { type Affinity, imposedAffinities, ownAffinities } from './rules.ts';
-import { InstanceSizes } from './sizes.ts';
+import { type Affinity, imposedAffinities, ownAffinities } from './constraints.ts';
+import { InstanceSizes } from './spec-size-limits.ts';
 
 /** The state of one plan, for the parts that place instances or come after them. */
 export interface PlanContext extends VolumeContext {

@@ -17,7 +17,7 @@ import { isImageId } from '#plan/images/reference.ts';
 import { type Fleet, heldAddressOf, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
 import { MachinePorts, portKeyOf } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
-import { type Affinity, hasRoles, isMet, lacksArchitecture, unmetConstraint } from './rules.ts';
+import { type Affinity, hasRoles, isMet, lacksArchitecture, unmetConstraint } from './constraints.ts';
 
 /** A search for a node. */
 export interface Search {

@@ -14,11 +14,11 @@ import { machinePortsOf } from '#model/network/publish.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { Resources } from '#model/core/generated.ts';
 import { Heap } from '#plan/core/heap.ts';
-import { isUnfit } from '#plan/nodes/faults.ts';
+import { isUnfit } from '#plan/nodes/unfit.ts';
 import { filterNames, filters, type PlacementFilter, refusedBy } from './filters.ts';
 import { type Fleet, hashText, type NodeUse } from './node-usage.ts';
 import type { PlacementRequest } from './request.ts';
-import { scoreOf } from './rules.ts';
+import { scoreOf } from './constraints.ts';
 
 /**
  * A node, or why there is none. Without a reason, a better node is about to have room. `lacksPorts`: a node was refused because of its

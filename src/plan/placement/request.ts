@@ -4,7 +4,7 @@ import { meshModeOf } from '#model/network/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { DriverName, ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/core/generated.ts';
 import { DiskClaims, type Disks, disksOf } from '#plan/volumes/pools.ts';
-import { type Affinity, ownAffinities, type PlacementSpec } from './rules.ts';
+import { type Affinity, ownAffinities, type PlacementSpec } from './constraints.ts';
 
 /** The input of the placer for one instance. */
 export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' | 'protocol'> {

@@ -11,7 +11,7 @@ import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { withIntent } from '#plan/nodes/intent.ts';
 import type { RebootStep } from './impact.ts';
-import { cancelled, nextOfReboot, type RebootProgress, rebootOf } from './next.ts';
+import { cancelled, nextOfReboot, type RebootProgress, rebootOf } from './node-step.ts';
 import { isRebooting, withoutReboot } from './record.ts';
 
 const longestText = 1024;

@@ -2,7 +2,7 @@
 // Guarantees: changes only fields that agents observe. The state of an instance never goes back, except among ready, unhealthy and completed.
 import type { InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { isUnfit } from '#plan/nodes/faults.ts';
+import { isUnfit } from '#plan/nodes/unfit.ts';
 import { mergeConditions } from '#plan/core/conditions.ts';
 import { sameJson } from '#model/core/json.ts';
 import { observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';

@@ -12,7 +12,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { awaitsDecision } from '#plan/apps/services/registrations.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables, InstanceReportPlace, NodeReports } from '#plan/core/cluster/snapshot.ts';
-import { type AddressFacts, type AddressVerdict, type AgentAddress, checkAddress, withAddress } from '#plan/nodes/address.ts';
+import { type AddressFacts, type AddressVerdict, type AgentAddress, checkAddress, withAddress } from '#plan/nodes/stated-address.ts';
 import { withInstanceReport, withNodeReport } from './copy.ts';
 
 /** Pause between two copies of a heartbeat alone: the lease shows whether the agent is alive. */

@@ -2,7 +2,7 @@
 import type { Run, Secret, Service } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { secretScopeOf, withVersionsOf } from '#model/secrets/secrets.ts';
-import type { SecretUser, UsedSecret } from './used.ts';
+import type { SecretUser, UsedSecret } from './consumers.ts';
 
 type Versions = Secret['versions'];
 

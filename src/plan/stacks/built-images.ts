@@ -3,7 +3,7 @@ import { driverOfRun } from '#model/core/drivers.ts';
 import type { Grant, Node, Service } from '#model/core/generated.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { lacksDriver, nodePolicyRefusal } from '#plan/placement/filters.ts';
-import { allows } from '#plan/placement/rules.ts';
+import { allows } from '#plan/placement/constraints.ts';
 import { fullReference, isImageId } from '#plan/images/reference.ts';
 
 /** In the metadata of a service that runs an image by its id: the name under which it was built. */

@@ -5,7 +5,7 @@ import { revisionOf } from '#model/apps/revision.ts';
 import type { Grant, Service, ServiceRevision } from '#model/core/generated.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
-import { holdsDatabase } from '#plan/volumes/databases.ts';
+import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { isTagged, pinnedDigestOf, referenceOf } from '#plan/images/reference.ts';
 import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
 

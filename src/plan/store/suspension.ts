@@ -6,7 +6,7 @@ import type { Condition, Node } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
-import { type SharePart, shareBytes, shareOf, WriteMeter, writeBytes } from './node-share.ts';
+import { type SharePart, shareBytes, shareOf, WriteMeter, writeBytes } from './share-limits.ts';
 
 interface PartUsage {
   keys: Map<string, { bytes: number; modRevision: number }>;

@@ -8,7 +8,7 @@ import { readReason } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { anyCopy, copiesOf, isIdentified, refines, uncheckedCopy } from './copy-ids.ts';
 import { usesCopy } from './mounts.ts';
-import { isSystemPath } from './foreign.ts';
+import { isSystemPath } from './outside-writers.ts';
 
 type Tables = Pick<ClusterTables, 'volumes'>;
 

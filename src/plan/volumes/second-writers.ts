@@ -6,7 +6,7 @@ import type { Service, Volume } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { isCopyOfDatabase } from './copy-ids.ts';
-import { isSystemPath } from './foreign.ts';
+import { isSystemPath } from './outside-writers.ts';
 import type { ServiceChange } from './left-behind.ts';
 
 /** `writer`: the service of the record; undefined once it is deleted. */

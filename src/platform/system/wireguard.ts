@@ -16,7 +16,7 @@ import {
   otherMembers,
   planPeers,
   type WireguardState,
-} from '#plan/network/wireguard/interface.ts';
+} from '#plan/network/wireguard/peers.ts';
 import { wireguardRules, wireguardTable } from '#plan/network/nftables/wireguard.ts';
 import type { Files } from '#platform/ports.ts';
 import { hasTool, runProgram, runTool } from './exec.ts';

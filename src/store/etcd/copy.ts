@@ -4,7 +4,7 @@
 // Callers must: prevent other writes to the target.
 import { createHash, type Hash } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
-import { compareLateRecords, isWrittenLast, kindOfKey, type LateRecord } from '#plan/store/migration.ts';
+import { compareLateRecords, isWrittenLast, kindOfKey, type LateRecord } from '#plan/store/copy-order.ts';
 import { EtcdConnection } from './connection.ts';
 import { revisionNumber } from './convert.ts';
 import type { StoreOptions } from '#store/options.ts';

@@ -9,7 +9,7 @@ import type { BackupStorage, BackupTarget, ClusterMeta } from '#model/core/gener
 import { keyOf } from '#model/core/keys.ts';
 import { folderOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
-import { surplusBackups } from '#plan/install/recovery/backups.ts';
+import { surplusBackups } from '#plan/install/recovery/cluster-backups.ts';
 import type { ClusterStore } from '#platform/ports.ts';
 import { RepositoryLocked, Restic } from '#platform/system/restic.ts';
 import { systemClock } from '#platform/time/clock.ts';

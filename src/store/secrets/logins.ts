@@ -2,7 +2,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import { loginCommand } from '#model/core/commands.ts';
 import { secretTitle } from '#model/secrets/secrets.ts';
-import { chooseLogin, loginIn, loginsFor, type RegistryPassword } from '#plan/secrets/logins.ts';
+import { chooseLogin, loginIn, loginsFor, type RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import type { ChosenLogin } from '#plan/core/cluster/snapshot.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import { setAgain } from './cipher.ts';

@@ -1,6 +1,6 @@
 // Finds the records that need secrets, in the store itself.
 import { prefixOf } from '#model/core/keys.ts';
-import { type SecretUser, userKinds, usersIn } from '#plan/secrets/used.ts';
+import { type SecretUser, userKinds, usersIn } from '#plan/secrets/consumers.ts';
 import type { Store } from '#platform/ports.ts';
 
 /** Returns the users of these secrets of one scope. */

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
-import { loginId } from '#plan/secrets/logins.ts';
+import { loginId } from '#plan/secrets/registry-logins.ts';
 import { openLogin } from './logins.ts';
 
 const id = { scope: 'shop', name: 'token' };

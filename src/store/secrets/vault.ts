@@ -20,8 +20,8 @@ import {
 } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
-import { blocksOf, type SecretSpace, spaceRefusal } from '#plan/secrets/space.ts';
-import { describeUsers } from '#plan/secrets/used.ts';
+import { blocksOf, type SecretSpace, spaceRefusal } from '#plan/secrets/size-limits.ts';
+import { describeUsers } from '#plan/secrets/consumers.ts';
 import { keptVersions, nextVersions } from '#plan/secrets/versions.ts';
 import type { Clock, ClusterStore, Guard, KeyValue } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';

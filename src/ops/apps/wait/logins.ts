@@ -1,7 +1,7 @@
 // Ends a wait at once if a registry requires a login: only a person can change that.
 import { prefixOf } from '#model/core/keys.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import { chooseLogin } from '#plan/secrets/logins.ts';
+import { chooseLogin } from '#plan/secrets/registry-logins.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';

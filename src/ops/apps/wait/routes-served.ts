@@ -6,7 +6,7 @@ import { sameJson } from '#model/core/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Claim } from '#plan/ingress/cluster/claim.ts';
-import { describeConflict, settleRoutes } from '#plan/ingress/cluster/ingress.ts';
+import { describeConflict, settleRoutes } from '#plan/ingress/cluster/routes.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { explain } from '#model/explain/reasons.ts';

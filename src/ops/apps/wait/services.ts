@@ -6,7 +6,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { isReplacedInPlace } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/apps/rollouts/crash-loops.ts';
-import { requestedReplicas } from '#plan/apps/rollouts/request.ts';
+import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { missingGrant } from './grants.ts';
 import { loginPrefix, missingLogin } from './logins.ts';

@@ -7,7 +7,7 @@ import { readEndpoints } from '#ops/network/endpoints.ts';
 import { type Agents, type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
 import type { Known, Unknown } from '#plan/core/finding.ts';
-import type { OsFacts } from '#plan/reboots/os.ts';
+import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import { choosePeers, type PairFacts } from '#plan/explain/doctor/pairs.ts';
 import { keyIdsOf } from '#plan/core/entries.ts';
 

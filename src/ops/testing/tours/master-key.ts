@@ -3,7 +3,7 @@ import { keyOf } from '#model/core/keys.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
-import { shareText } from '#plan/secrets/shares.ts';
+import { shareText } from '#plan/secrets/master-key-shares.ts';
 
 export const tour: Tour = async (ops, cluster) => {
   const [old, id] = ['a'.repeat(16), 'b'.repeat(16)];

@@ -5,7 +5,7 @@ import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import { assignment, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { UnitHealth } from '#plan/core/unit.ts';
 import { containerCheckOf, probeStateOf } from './container-check.ts';
-import { firstProbeState } from './health.ts';
+import { firstProbeState } from './readiness-and-crashes.ts';
 
 const command: Health = { type: 'command', command: ['/check'], unhealthy_after: 4 };
 const failure = { exitCode: 2, output: 'connecting\n\u001b[31mno response\u001b[0m\n' };

@@ -6,7 +6,7 @@ import type { Assignment } from '#model/core/generated.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { ProbeState } from '#plan/core/node/snapshot.ts';
 import type { CheckFailure, UnitCheck } from '#plan/core/unit.ts';
-import { firstProbeState, runKey } from './health.ts';
+import { firstProbeState, runKey } from './readiness-and-crashes.ts';
 import { lastOutputLine } from './last-output.ts';
 
 /** Returns the check that Docker runs in a new container; undefined if the agent probes the app from outside. */

@@ -4,7 +4,7 @@ import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
 import { listens, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Unit } from '#plan/core/unit.ts';
-import { runKey } from './health.ts';
+import { runKey } from './readiness-and-crashes.ts';
 import type { HookTarget, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 export type HookStep = { action: 'call'; unit: string; target: HookTarget } | { action: 'wait' } | { action: 'nothing' };

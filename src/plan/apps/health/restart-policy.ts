@@ -3,7 +3,7 @@
 // these start again. An ended app stays ended, also after a reboot or the removal of its container.
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { type InstanceMemory, instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { runKey } from './health.ts';
+import { runKey } from './readiness-and-crashes.ts';
 
 /** Returns what the agent remembers of an app's exit after this snapshot. `isRestarting`: the agent has stopped it for a restart. */
 export function endAfter(

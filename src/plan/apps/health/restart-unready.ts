@@ -6,7 +6,7 @@ import type { ProbeState, Restart } from '#plan/core/node/snapshot.ts';
 import { healthOf } from '#model/apps/defaults.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
-import { runKey } from './health.ts';
+import { runKey } from './readiness-and-crashes.ts';
 
 /** Returns when to restart the instance if it is still not ready, in monotonic ms; undefined if no restart is due. */
 export function livenessDueMs({ assignment, unit, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>): number | undefined {

@@ -8,7 +8,7 @@ import type { Assignment, Node, Service, ServiceInstance } from '#model/core/gen
 import { parseTimestamp } from '#model/core/time.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { heldUntilMs } from '#plan/nodes/disconnect.ts';
-import { lacksEngine } from '#plan/nodes/faults.ts';
+import { lacksEngine } from '#plan/nodes/unfit.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { isSlow } from '#plan/core/observed-instance.ts';
 

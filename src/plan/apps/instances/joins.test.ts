@@ -4,7 +4,7 @@ import type { Assignment, Grant, Run } from '#model/core/generated.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';
-import { planInstance } from './instance.ts';
+import { planInstance } from './next-step.ts';
 import { localInstancesOf } from './local-instances.ts';
 import type { Steps } from '#plan/core/node/local-instance.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';

@@ -10,7 +10,7 @@ import { grantMissing, runGap, workloadOfAssignment } from '#plan/grants/grants.
 import { assignmentRefusal } from '#plan/grants/node-policy.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { withJoins } from './joins.ts';
-import { runKey } from '#plan/apps/health/health.ts';
+import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import { usesCopy } from '#plan/volumes/mounts.ts';
 import { whyMarked } from '#plan/volumes/marks.ts';
 import { hasFailedToStop, outageOf } from './outage.ts';

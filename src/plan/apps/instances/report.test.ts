@@ -5,7 +5,7 @@ import fc from '#model/testing/fast-check.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import type { InstanceReport, Publication, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { firstProbeState } from '#plan/apps/health/health.ts';
+import { firstProbeState } from '#plan/apps/health/readiness-and-crashes.ts';
 import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
 import { nodeConditionsOf, instanceAfter, instanceReport, nodeReport, instanceVerdictOf } from './report.ts';
 import { assignment, network, nodeState, shortestDay, unit } from '#plan/loops/node/testing/fixtures.ts';

@@ -39,9 +39,9 @@ import {
   type NodeSnapshot,
   type TaskEnd,
 } from '#plan/core/node/snapshot.ts';
-import { type AddressView, movedAddress } from '#plan/nodes/machine-address.ts';
+import { type AddressView, movedAddress } from '#plan/nodes/lost-address.ts';
 import { hookProblem } from '#plan/apps/health/pre-stop.ts';
-import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/settling.ts';
+import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/ready-without-port.ts';
 import { identityKey, identityProblem } from '#plan/certificates/node-certificate.ts';
 import { endFacts, neverBegan, taskVerdict, type Verdict } from './task.ts';
 import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';

@@ -6,7 +6,7 @@ import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
 import { type Reason, reasonFields, type ReasonFields, reasonFieldsOf, reasonOf } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
 import { needsOtherAddress } from '#plan/network/addresses/container-addresses.ts';
-import { exitReason } from '#plan/apps/health/health.ts';
+import { exitReason } from '#plan/apps/health/readiness-and-crashes.ts';
 import { frozenReason } from './outage.ts';
 import { needsMesh } from '#plan/network/addresses/service-addresses.ts';
 import type { NodeSnapshot, TaskEnd } from '#plan/core/node/snapshot.ts';

@@ -9,7 +9,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { isInDoubt } from '#plan/nodes/node-health.ts';
 import { lacksDriver, lacksImage, markedCopyOn, nodePolicyRefusal } from '#plan/placement/filters.ts';
 import { whyApart } from '#plan/placement/joins.ts';
-import { excludes, lacksArchitecture } from '#plan/placement/rules.ts';
+import { excludes, lacksArchitecture } from '#plan/placement/constraints.ts';
 import { portPairsOf } from '#plan/placement/ports.ts';
 import { concerns, slotName } from '#plan/volumes/move-record.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';

@@ -4,7 +4,7 @@
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Node } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { faultsOf, isUnfit, lacksEngine } from '#plan/nodes/faults.ts';
+import { faultsOf, isUnfit, lacksEngine } from '#plan/nodes/unfit.ts';
 import { hasReason, type InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { hasWritableVolumes } from '#plan/volumes/placement.ts';
 import { isBound, type ManagedService, requestFor } from './managed-service.ts';

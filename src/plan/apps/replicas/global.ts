@@ -6,7 +6,7 @@ import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
-import { allows, excludes, lacksArchitecture } from '#plan/placement/rules.ts';
+import { allows, excludes, lacksArchitecture } from '#plan/placement/constraints.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 
 /** What ties a slot to a node. */

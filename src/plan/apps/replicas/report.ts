@@ -3,7 +3,7 @@
 import { explain } from '#model/explain/reasons.ts';
 import type { BlockedSlot, ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
 import { secretWait } from '#plan/apps/services/secrets.ts';
-import { planFollow } from './follow.ts';
+import { planFollow } from './follow-tag.ts';
 import type { ManagedService } from './managed-service.ts';
 
 /** Returns the status of the service. Also adds what blocks it, and its timers, to the plan. */

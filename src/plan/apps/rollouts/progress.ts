@@ -4,7 +4,7 @@ import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace, releaseCommand } from '#model/core/commands.ts';
-import { replacementOf, type ServiceRequest } from './request.ts';
+import { replacementOf, type ServiceRequest } from './replaced-change.ts';
 import { failedUpdateOf } from './requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 

@@ -5,7 +5,7 @@ import { type Explained, explainReason } from '#model/explain/reasons.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { invalidReason } from '#plan/core/cluster/status.ts';
-import { secretsOf } from '#plan/secrets/used.ts';
+import { secretsOf } from '#plan/secrets/consumers.ts';
 import { secretMissing } from '#plan/secrets/versions.ts';
 
 /** Returns why no instance with these secrets can start; undefined if all exist. */

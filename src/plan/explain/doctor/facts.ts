@@ -12,10 +12,10 @@ import type {
 } from '#model/core/generated.ts';
 import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
-import type { ShareUsage } from '#plan/store/node-share.ts';
+import type { ShareUsage } from '#plan/store/share-limits.ts';
 import type { Known } from '#plan/core/finding.ts';
 import type { IngressFacts } from './ingress.ts';
-import type { OsFacts } from '#plan/reboots/os.ts';
+import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { PairFacts } from './pairs.ts';
 
 /** Everything that `diagnose` reads. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { newerKernel, parseOsFacts } from '#plan/reboots/os.ts';
+import { newerKernel, parseOsFacts } from '#plan/reboots/needs-reboot.ts';
 import { checkPairs, choosePeers, mostPeers, type PathFacts, parsePathFacts } from './pairs.ts';
 
 const names = (length: number): string[] => Array.from({ length }, (_, at) => `n${at}`);

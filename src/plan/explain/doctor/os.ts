@@ -1,7 +1,7 @@
 // Reports the system and the kernel of each node, and whether it needs a reboot.
 // Guarantees: a node's answer has only short texts of known characters.
 import { reasonOf } from '#model/explain/reasons.ts';
-import { type OsFacts, rebootCauses } from '#plan/reboots/os.ts';
+import { type OsFacts, rebootCauses } from '#plan/reboots/needs-reboot.ts';
 import { notChecked, troubleOf } from './finding.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 

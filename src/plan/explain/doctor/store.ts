@@ -3,7 +3,7 @@ import { reasonOf } from '#model/explain/reasons.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import { suspensionOf } from '#plan/store/suspension.ts';
-import { backupProblems } from '#plan/install/recovery/backups.ts';
+import { backupProblems } from '#plan/install/recovery/cluster-backups.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import type { StoreAccessFacts, StoreFacts } from './facts.ts';

@@ -5,7 +5,7 @@ import { expiryTroubles } from '#plan/explain/doctor/authorities.ts';
 import { renewalTroubles } from '#plan/explain/doctor/certificates.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { spaceTroubles } from '#plan/explain/doctor/store.ts';
-import { backupProblems } from '#plan/install/recovery/backups.ts';
+import { backupProblems } from '#plan/install/recovery/cluster-backups.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';

@@ -10,7 +10,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { backupFindings } from '#plan/backups/findings.ts';
 import { settingsTablesOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
-import { faultsOf } from '#plan/nodes/faults.ts';
+import { faultsOf } from '#plan/nodes/unfit.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { explainMove, failedMoves } from '#plan/volumes/move-record.ts';

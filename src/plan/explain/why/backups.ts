@@ -4,7 +4,7 @@ import { age } from '#model/core/duration.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { agesOf, backupFindings } from '#plan/backups/findings.ts';
-import { nextAttemptMs } from '#plan/backups/plan.ts';
+import { nextAttemptMs } from '#plan/backups/schedule.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
 import { recordsOf, type Why } from './parts.ts';

@@ -8,14 +8,14 @@ import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
 import { crashBackoff } from '#plan/core/backoff.ts';
 import { blockWaiting } from './placement.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
-import { faultsOf } from '#plan/nodes/faults.ts';
+import { faultsOf } from '#plan/nodes/unfit.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace } from '#model/core/commands.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
-import { failsAt, outlookText, followAttempt, followInstance } from './follow.ts';
+import { failsAt, outlookText, followAttempt, followInstance } from './prediction.ts';
 import {
   assignmentOfInstance,
   blockBroken,

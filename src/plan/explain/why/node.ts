@@ -7,7 +7,7 @@ import { whyNoNode } from './placement.ts';
 import { isRebooting } from '#plan/reboots/record.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
-import { failsAt, followInstance } from './follow.ts';
+import { failsAt, followInstance } from './prediction.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockBroken, blockCertificates, followPlan, releaseCommandOf, type Why } from './parts.ts';

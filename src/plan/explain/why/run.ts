@@ -3,7 +3,7 @@ import { abilitiesOf, moduleFailure } from '#model/core/drivers.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
-import { followInstance } from './follow.ts';
+import { followInstance } from './prediction.ts';
 import { blockInstance } from './instance.ts';
 import { blockStart, whyNoNode } from './placement.ts';
 import type { Blocked } from '#plan/core/plan.ts';

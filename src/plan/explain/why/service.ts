@@ -15,7 +15,7 @@ import { enableDriver } from '#model/nodes/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { explainBackups } from './backups.ts';
 import { capabilityRemedy } from './capabilities.ts';
-import { followInstance } from './follow.ts';
+import { followInstance } from './prediction.ts';
 import { grantLines } from './grant.ts';
 import { blockInstance, instanceLine, lastCrash, outputOfEvent } from './instance.ts';
 import { localNameStates, wildcardNote } from './local-names.ts';

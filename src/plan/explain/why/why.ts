@@ -13,7 +13,7 @@ import { machineOf } from '#plan/nodes/node-health.ts';
 import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/placement/ports.ts';
 import { type ClusterMemory, type ClusterTables, emptyMemory } from '#plan/core/cluster/snapshot.ts';
 import { signingApis } from '#plan/certificates/controller-order.ts';
-import { secretsOf } from '#plan/secrets/used.ts';
+import { secretsOf } from '#plan/secrets/consumers.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import { explain as explainCode, explainReason } from '#model/explain/reasons.ts';

@@ -3,7 +3,7 @@
 import type { IngressTable } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { type SecretId, secretKey, secretScopeOf, type SecretVersionId } from '#model/secrets/secrets.ts';
-import { routeSecretsOf } from '#plan/secrets/used.ts';
+import { routeSecretsOf } from '#plan/secrets/consumers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import type { Claim } from './claim.ts';

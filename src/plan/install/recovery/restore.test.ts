@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Assignment } from '#model/core/generated.ts';
-import { unrecordedView } from '#plan/certificates/replacement.ts';
+import { unrecordedView } from '#plan/certificates/replace-revoked.ts';
 import { lostNodeId, nodeToTakeOver, readNodeState, restoreRisks, takenOver } from './restore.ts';
 
 const nodes = [

@@ -1,7 +1,7 @@
 // Decisions after a restore from a backup, while the cluster is frozen. Pure.
 // Guarantees: the cluster continues by itself only if that stops no app, and starts none without its data.
 import type { Assignment, ClusterMeta, Node, Volume } from '#model/core/generated.ts';
-import { nodeIdOf } from '#plan/nodes/admission.ts';
+import { nodeIdOf } from '#plan/nodes/join-admission.ts';
 
 export type Restore = NonNullable<ClusterMeta['restore']>;
 export type Workload = Pick<Assignment, 'service' | 'instance_id' | 'revision'>;

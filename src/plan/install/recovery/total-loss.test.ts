@@ -4,13 +4,13 @@ import type { Backup, Service } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
-import { planBackups } from '#plan/backups/plan.ts';
+import { planBackups } from '#plan/backups/schedule.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { databaseJobOf, serverOf } from '#plan/databases/records.ts';
 import { marker } from '#model/databases/marker.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
-import { clusterTargetOf, restoredContent } from './backups.ts';
+import { clusterTargetOf, restoredContent } from './cluster-backups.ts';
 import type { Restore } from './restore.ts';
 import {
   emptyLostNodes,

@@ -10,7 +10,7 @@ import { UsageCache } from '#plan/placement/usage-cache.ts';
 import type { NodeView, NodeViews } from '#plan/core/cluster/node-view.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';
-import { isUnfit } from '#plan/nodes/faults.ts';
+import { isUnfit } from '#plan/nodes/unfit.ts';
 
 interface SeenNode {
   entry: Entry<Node> | undefined;

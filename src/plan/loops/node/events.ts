@@ -17,7 +17,7 @@ import {
 import { timestamp } from '#model/core/time.ts';
 import { isTransientFailure } from '#plan/core/backoff.ts';
 import { conditionEvents, type EventNote } from '#plan/core/event.ts';
-import { isOutOfMemory, runKey } from '#plan/apps/health/health.ts';
+import { isOutOfMemory, runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import { lastOutputLine } from '#plan/apps/health/last-output.ts';
 import { hookProblem } from '#plan/apps/health/pre-stop.ts';
 import { agentConditions } from '#plan/apps/instances/report.ts';

@@ -17,7 +17,7 @@ import {
 import { applied, assignment, later, network, nodeState, running, unit } from '#plan/loops/node/testing/fixtures.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
 import { sidecarConfig, sidecarFile } from './testing/fixtures.ts';
-import { countAgainInMs } from '#plan/apps/instances/instance.ts';
+import { countAgainInMs } from '#plan/apps/instances/next-step.ts';
 import assert from 'node:assert/strict';
 import fc from '#model/testing/fast-check.ts';
 

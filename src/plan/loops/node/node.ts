@@ -10,11 +10,11 @@ import { planSecretRemovals, withSecrets } from '#plan/apps/instances/secrets.ts
 import { planShutdown } from '#plan/apps/instances/shutdown.ts';
 import { planCaddy, routesDueInMs } from '#plan/ingress/node/caddy.ts';
 import { identityProblem, planIdentity } from '#plan/certificates/node-certificate.ts';
-import { dueInMs, planInstance } from '#plan/apps/instances/instance.ts';
+import { dueInMs, planInstance } from '#plan/apps/instances/next-step.ts';
 import { planMesh, planNetworks, planSidecars } from '#plan/network/sidecars/sidecars.ts';
 import { outageDueInMs } from '#plan/apps/instances/outage.ts';
-import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/settling.ts';
-import { replaceAtMs } from '#plan/certificates/replacement.ts';
+import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/ready-without-port.ts';
+import { replaceAtMs } from '#plan/certificates/replace-revoked.ts';
 import { type NodePlan, type NodeSnapshot, waitName } from '#plan/core/node/snapshot.ts';
 import { planPacketFilter } from '#plan/network/firewall/updates.ts';
 import { planResolvConf } from '#plan/network/names/resolv-conf.ts';

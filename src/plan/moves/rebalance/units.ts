@@ -9,7 +9,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { Placer } from '#plan/placement/placer.ts';
 import { type PlacementRequest, placementRequestOf } from '#plan/placement/request.ts';
-import { isMet, ownAffinities, scoreOf } from '#plan/placement/rules.ts';
+import { isMet, ownAffinities, scoreOf } from '#plan/placement/constraints.ts';
 import { type InstanceView, servicePartsOf } from '#plan/apps/instances/instance-views.ts';
 import { type Group, obstacleOf } from '#plan/moves/group.ts';
 import { activeMoveOf } from '#plan/volumes/move-record.ts';

@@ -3,7 +3,7 @@
 // through this node, and no other network can use an address of the mesh as its source. WireGuard's own packets stay out of the tunnel,
 // in which they would circle.
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
-import { isForwarding, otherPeersOf, type WireguardState } from '#plan/network/wireguard/interface.ts';
+import { isForwarding, otherPeersOf, type WireguardState } from '#plan/network/wireguard/peers.ts';
 import { chain, quoted, replacement, set } from './syntax.ts';
 
 /** Without the prefix of the agents' own tables. */

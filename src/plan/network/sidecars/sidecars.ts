@@ -26,7 +26,7 @@ import {
   portOf,
 } from '#plan/network/addresses/service-addresses.ts';
 import { streamTables } from './streams.ts';
-import { isReplaceDue, whyReplaced } from '#plan/certificates/replacement.ts';
+import { isReplaceDue, whyReplaced } from '#plan/certificates/replace-revoked.ts';
 import { hasBundle } from '#plan/certificates/trust-bundle.ts';
 import {
   type CertificateView,

@@ -13,8 +13,8 @@ import {
   planPeers,
   seenEndpoints,
   withPeers,
-} from './interface.ts';
-import { openPorts } from './open-ports.ts';
+} from './peers.ts';
+import { openPorts } from './device-ports.ts';
 import { wireguardRules } from '#plan/network/nftables/wireguard.ts';
 
 const range = '10.212.0.0/16';

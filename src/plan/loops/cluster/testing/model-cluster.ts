@@ -14,7 +14,7 @@ import type { SecretId } from '#model/secrets/secrets.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { type ClusterPlan, planCluster } from '#plan/loops/cluster/cluster.ts';
 import { PlanCache } from '#plan/loops/cluster/plan-cache.ts';
-import type { AddressFacts } from '#plan/nodes/address.ts';
+import type { AddressFacts } from '#plan/nodes/stated-address.ts';
 import { planReports } from '#plan/reports/reports.ts';
 import { LastKnownRecords } from '#plan/core/cluster/last-known.ts';
 import {

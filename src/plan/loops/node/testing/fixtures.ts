@@ -13,8 +13,8 @@ import {
   type ProcessView,
   type ServedView,
 } from '#plan/core/node/snapshot.ts';
-import { remember, withoutGone } from '#plan/apps/instances/memory.ts';
-import { firstProbeState } from '#plan/apps/health/health.ts';
+import { remember, withoutGone } from '#plan/apps/instances/remembered.ts';
+import { firstProbeState } from '#plan/apps/health/readiness-and-crashes.ts';
 import type { Unit, UnitNetwork } from '#plan/core/unit.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import type { SidecarConfig, SidecarFile } from '#plan/core/node/sidecar-config.ts';

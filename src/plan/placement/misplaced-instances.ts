@@ -4,7 +4,7 @@ import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from './context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
-import { isMet, ownAffinities, unmetConstraint } from './rules.ts';
+import { isMet, ownAffinities, unmetConstraint } from './constraints.ts';
 
 /** Returns the conditions of a service's constraints: at most one for a failing expression, and one for an affinity. */
 export function placementConditions(context: PlanContext, service: Service): ReportedCondition[] {

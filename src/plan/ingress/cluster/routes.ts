@@ -19,7 +19,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { type Claim, keptClaimOf } from './claim.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
 import { settleSecrets } from './route-secrets.ts';
-import { fitIntoTable } from './route-space.ts';
+import { fitIntoTable } from './size-limits.ts';
 import { httpsOf, settleHttps } from './https.ts';
 import { settleLocalNames } from './local-names.ts';
 import { sameJson } from '#model/core/json.ts';

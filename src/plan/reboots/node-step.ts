@@ -7,7 +7,7 @@ import type { Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
-import { faultsOf } from '#plan/nodes/faults.ts';
+import { faultsOf } from '#plan/nodes/unfit.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { downWithout, readyInstancesOf, rebootRefusal, type RebootStep, stayingInstancesOf } from './impact.ts';
 import { isRebooting, type Reboot } from './record.ts';

@@ -4,7 +4,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { type Architecture, architectures, installPaths } from '#model/install/installation.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
-import { nodeIdOf } from '#plan/nodes/admission.ts';
+import { nodeIdOf } from '#plan/nodes/join-admission.ts';
 
 /** The Debian packages that a node needs, by a command of each. */
 const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };

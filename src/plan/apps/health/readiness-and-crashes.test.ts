@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sentenceOf } from '#model/explain/reasons.ts';
 import { healthOf } from '#model/apps/defaults.ts';
-import { afterCrash, afterProbe, exitReason, firstProbeState, probePauseMs, sharedPauseMs } from './health.ts';
+import { afterCrash, afterProbe, exitReason, firstProbeState, probePauseMs, sharedPauseMs } from './readiness-and-crashes.ts';
 import { unit } from '#plan/loops/node/testing/fixtures.ts';
 
 const health = { ...healthOf({ protocol: 'http' }), healthy_after: 2, unhealthy_after: 3, start_period_s: 10, interval_s: 5 };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Echo, searchMtu } from './paths.ts';
+import { type Echo, searchMtu } from './network-paths.ts';
 
 const upTo = (most: number, beyond: Echo) => async (size: number) => (size <= most ? 'answered' : beyond);
 

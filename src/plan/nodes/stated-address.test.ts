@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Node, NodeReport } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import type { AddressFacts } from './address.ts';
+import type { AddressFacts } from './stated-address.ts';
 
 const [own, other, store, controller, free, port] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4', '10.0.0.7', 9102];
 

@@ -15,7 +15,7 @@ import {
   mayStateAddress,
   nodeIdOf,
   type ClaimedNode,
-} from './admission.ts';
+} from './join-admission.ts';
 
 const now = Date.UTC(2026, 11, 1);
 const minute = 60_000;

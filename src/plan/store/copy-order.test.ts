@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clusterIn } from '#model/core/keys.ts';
-import { compareLateRecords, isChainAhead, isWrittenLast, kindOfKey, withRaisedEpoch } from './migration.ts';
+import { compareLateRecords, isChainAhead, isWrittenLast, kindOfKey, withRaisedEpoch } from './copy-order.ts';
 import { trustStore } from './store-trust.ts';
 
 const epochOf = (text: string): number => (JSON.parse(text) as { epoch: number }).epoch;

@@ -6,7 +6,7 @@ import { chmod, type FileHandle, lstat, mkdir, open, rename, rm, statfs, writeFi
 import { dirname } from 'node:path';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { hasRoom } from '#plan/secrets/contents.ts';
+import { hasRoom } from '#plan/secrets/files-and-variables.ts';
 import type { MemoryFile, MemoryFiles } from '#platform/ports.ts';
 import { asFileError, diskFiles } from '#platform/system/files.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { chooseLan, type MachineInterface } from './lan.ts';
+import { chooseLan, type MachineInterface } from './local-names-interface.ts';
 
 const card = { isEthernet: true, hasCard: true, hasDefaultRoute: false };
 const others: MachineInterface[] = [

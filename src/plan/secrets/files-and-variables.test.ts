@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Run } from '#model/core/generated.ts';
 import { encodeVariables } from '#model/secrets/secrets.ts';
-import { hasRoom, secretFilesOf, unitSecretsOf, variablesOf } from './contents.ts';
+import { hasRoom, secretFilesOf, unitSecretsOf, variablesOf } from './files-and-variables.ts';
 
 const mountsOf = (run: Run): string[] =>
   unitSecretsOf(resolveRun({ image: 'app:1', ...run }), '/m').mounts.map(({ source, target }) => `${source} ${target}`);

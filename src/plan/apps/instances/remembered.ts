@@ -6,7 +6,7 @@ import { isEnding, isLeaving, type LocalInstance, phaseOf } from '#plan/core/nod
 import type { Assignment, DriverName, Grant, IngressTable } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { sameJson } from '#model/core/json.ts';
-import { afterCrash, exitReason, runKey } from '#plan/apps/health/health.ts';
+import { afterCrash, exitReason, runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import { begunAfter, taskEnd } from './task.ts';
 import { probeStateOf } from '#plan/apps/health/container-check.ts';
 import { endAfter } from '#plan/apps/health/restart-policy.ts';

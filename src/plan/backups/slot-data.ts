@@ -14,7 +14,7 @@ import { grantWait, startWait } from '#plan/apps/services/grants.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { orderAppOf, type OrderApp } from './dumps.ts';
-import { kindOfImage } from '#plan/volumes/databases.ts';
+import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { coverageOf, type EffectiveBackup, type SettingsTables } from './settings.ts';
 
 export interface Subject {

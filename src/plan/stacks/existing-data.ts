@@ -10,8 +10,8 @@ import { normalizePath } from '#model/core/path.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
-import { type ForeignData, howToStop, isSystemPath } from '#plan/volumes/foreign.ts';
-import { constraintFor, decidePlace, isTrusted, mayRun, type Place, type PlaceFacts, type RelativePath } from './places.ts';
+import { type ForeignData, howToStop, isSystemPath } from '#plan/volumes/outside-writers.ts';
+import { constraintFor, decidePlace, isTrusted, mayRun, type Place, type PlaceFacts, type RelativePath } from './paths.ts';
 
 /** The compose files as Docker Compose names them. */
 export interface ComposeProject {

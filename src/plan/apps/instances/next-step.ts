@@ -19,7 +19,7 @@ import { runOfSlot } from '#model/volumes/mounts.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { Assignment, DriverName } from '#model/core/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
-import { secretsDirectoryOf, unitSecretsOf } from '#plan/secrets/contents.ts';
+import { secretsDirectoryOf, unitSecretsOf } from '#plan/secrets/files-and-variables.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 import { isPublished, needsOtherAddress } from '#plan/network/addresses/container-addresses.ts';
 import { defaultHostnameOf } from '#model/apps/unit-names.ts';

@@ -10,7 +10,7 @@ import { harmlessFiles, parseAccess } from '#plan/grants/host-access.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
-import { allows } from '#plan/placement/rules.ts';
+import { allows } from '#plan/placement/constraints.ts';
 
 /** A relative path of the compose files, with all its mounts. */
 export interface RelativePath {

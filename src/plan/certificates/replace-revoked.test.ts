@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { RevokedCertificate } from '#model/core/generated.ts';
-import { isReplaceDue, revokedView } from './replacement.ts';
+import { isReplaceDue, revokedView } from './replace-revoked.ts';
 
 const record: RevokedCertificate = {
   fingerprint_sha256: '0'.repeat(64),

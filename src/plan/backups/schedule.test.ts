@@ -12,7 +12,7 @@ import { findProblems } from '#plan/explain/problems/problems.ts';
 import { volumeRows } from '#plan/explain/usage/volume-rows.ts';
 import { isSameApp } from './dumps.ts';
 import { backupEvents } from './findings.ts';
-import { surplusSnapshots } from './keep.ts';
+import { surplusSnapshots } from './retention.ts';
 import { backupSettingsOf, copiesChangingFiles } from './settings.ts';
 
 const hourS = 3600;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeOfRemote, packagesScript, readRemote, refuseOtherInstallation } from './remote.ts';
+import { nodeOfRemote, packagesScript, readRemote, refuseOtherInstallation } from './node-add.ts';
 
 const debian = {
   arch: 'aarch64',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ArchiveLimits, filesToDelete } from './archive.ts';
+import { type ArchiveLimits, filesToDelete } from './retention.ts';
 
 const files = [1, 2, 3, 4].map((at) => ({ path: `${at}`, service: 'web', instanceId: `web-${at}`, endedMs: at * 1000, bytes: 100 }));
 const deleted = (limits: Partial<ArchiveLimits>): string[] =>

@@ -13,12 +13,12 @@ import { entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
 import { advanceAttempt } from './backup-and-verify.ts';
-import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './keep.ts';
+import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './retention.ts';
 import { planPrunes } from './prune.ts';
 import { repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
 import { backupSettingsOf, whyReadOnly } from './settings.ts';
-import { type Approach, approachOf, assignmentOf, type Obstacle, sourcesOf, type Subject, whyNotLoaded } from './subject.ts';
+import { type Approach, approachOf, assignmentOf, type Obstacle, sourcesOf, type Subject, whyNotLoaded } from './slot-data.ts';
 
 type Task = BackupRequest['task'];
 

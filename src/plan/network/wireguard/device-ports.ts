@@ -1,7 +1,7 @@
 // Decides which ports of a node the devices in its WireGuard network reach. Pure.
 import type { IngressTable, StreamRoute } from '#model/core/generated.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
-import type { WireguardState } from './interface.ts';
+import type { WireguardState } from './peers.ts';
 
 /** What a node serves to people. */
 export interface Served {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServiceInstance } from '#model/core/generated.ts';
-import { callsByRevision, describeCalls, parseCallCount } from './calls.ts';
+import { callsByRevision, describeCalls, parseCallCount } from './error-rates.ts';
 
 const instance = (instance_id: string, node_id: string, revision: string) => ({ instance_id, node_id, revision }) as ServiceInstance;
 const counted = (instance_id: string, calls: number, failed: number) => ({ instance_id, calls, failed });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Secret } from '#model/core/generated.ts';
-import { spaceRefusal } from './space.ts';
+import { spaceRefusal } from './size-limits.ts';
 
 const secretOf = (scope: string, name: string, ...sizes: number[]): Secret => ({
   scope,

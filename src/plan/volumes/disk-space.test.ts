@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isFull } from './disks.ts';
+import { isFull } from './disk-space.ts';
 
 test('a disk is full below 64 MiB, a small one below a hundredth, and any without inodes', () => {
   const disk = (mebibytes: number, free: number, ffree = 1, files = 9): boolean =>

@@ -16,7 +16,7 @@ import { serviceRangeOf } from '#model/network/service-range.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { indexInvalid } from '#plan/core/cluster/invalid-records.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
-import { findUnaddressed } from '#plan/network/names/facts.ts';
+import { findUnaddressed } from '#plan/network/names/plan.ts';
 import { viewNodes } from '#plan/nodes/node-health.ts';
 import { holdsOf } from '#plan/volumes/holds.ts';
 import { DiskClaims } from '#plan/volumes/pools.ts';

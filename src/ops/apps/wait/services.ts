@@ -8,13 +8,11 @@ import type { OpContext } from '#ops/core/context.ts';
 import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/apps/rollouts/crash-loops.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { missingGrant } from './grants.ts';
-import { loginPrefix, missingLogin } from './logins.ts';
+import { loginPrefix, missingGrant, missingLogin, startChecker } from './early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { failedProgressOf, type Observed, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
-import { startChecker } from './starts.ts';
 
 /**
  * Waits until the services reach their desired state, and their routes are served. Fails with a rollout, in a crash loop, after failed

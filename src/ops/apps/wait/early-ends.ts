@@ -1,0 +1,76 @@
+// Ends a wait early: if a grant is missing, if a registry requires a login, or if an instance keeps failing to start.
+import { parseRecord } from '#model/validation/parse-entry.ts';
+import type { JobRun, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import type { RecordByKind } from '#model/core/kinds.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
+import { accessBeyond } from '#plan/grants/host-access.ts';
+import type { Mirror } from '#store/mirror.ts';
+import { failedProgressOf, type Progress } from '#plan/apps/rollouts/progress.ts';
+import { isIndirect, nothingReserved } from '#plan/grants/reserved.ts';
+import { chooseLogin } from '#plan/secrets/registry-logins.ts';
+import { registryHostOf } from '#plan/images/reference.ts';
+import { mirroredEntry } from '#ops/store/mirrored-records.ts';
+import type { SecretId } from '#model/secrets/secrets.ts';
+import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
+
+const kinds = ['service', 'service-status', 'grant'] as const;
+
+/** Returns the keys that `missingGrant` reads. */
+export function grantKeys(clusterId: string, service: string): string[] {
+  return kinds.map((kind) => keyOf(clusterId, kind, service));
+}
+
+/** Returns the failure of a service whose status waits for a grant; undefined if it does not. With `run`, only if that run waits too. */
+export function missingGrant(clusterId: string, mirror: Mirror, name: string, run?: JobRun): Progress | undefined {
+  if (run && (run.desired === 'stopped' || run.ending !== undefined || run.tasks?.some(({ state }) => state === 'running')))
+    return undefined;
+  const read = <K extends (typeof kinds)[number]>(kind: K): RecordByKind[K] | undefined =>
+    parseRecord(clusterId, kind, mirror.get(keyOf(clusterId, kind, name)));
+  const status: ServiceStatus | undefined = read('service-status');
+  const blocked = status?.blocked.find(({ reason }) => reason === 'grant_missing');
+  const [service, grant] = blocked ? [read('service'), read('grant')] : [];
+  if (!blocked || !service) return undefined;
+  // The status may be older than the service or the grant.
+  const lacked = (blocked.details?.['access'] ?? []) as string[];
+  const workload = workloadOfService(service, nothingReserved);
+  const isOfRecord = status?.observed_mod_revision === mirror.get(keyOf(clusterId, 'service', name))?.modRevision;
+  // What other records decide is known only from the status.
+  const others = service.run ? lacked.filter((one) => isOfRecord && isIndirect(one)) : lacked;
+  if (!requestGap(grant, service, workload) && accessBeyond(grant?.access ?? [], others).length === 0) return undefined;
+  const { details, message, reason } = blocked;
+  return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+}
+
+/** Returns the prefix that `missingLogin` reads besides the service and its status. */
+export const loginPrefix = (clusterId: string): string => prefixOf(clusterId, 'secret');
+
+/** Returns the failure of a service whose status waits for a login; undefined if it does not. */
+export function missingLogin(clusterId: string, mirror: Mirror, name: string): Progress | undefined {
+  const status = mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
+  const blocked = status?.blocked.find(({ reason }) => reason === 'login_needed');
+  const service = blocked && mirroredEntry(clusterId, mirror, 'service', name);
+  // The status may be older than the service or the login.
+  if (!blocked || !service || service.modRevision !== status?.observed_mod_revision) return undefined;
+  const { run, stack } = service.record;
+  const currentVersion = (id: SecretId) => mirroredEntry(clusterId, mirror, 'secret', id.scope, id.name)?.record.versions[0]?.version;
+  const { secret } = chooseLogin(registryHostOf(run?.image ?? ''), stack, currentVersion);
+  const { details, message, reason } = blocked;
+  if (secret?.version !== details?.['version']) return undefined;
+  return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+}
+
+/** Returns the check for one row of a wait. It gets all instances of the service each time; `isAwaited` selects those of the change. */
+export function startChecker(): (
+  instances: readonly ServiceInstance[],
+  isAwaited: (one: ServiceInstance) => boolean,
+) => Progress | undefined {
+  let earlier: ReadonlySet<string> | undefined;
+  return (instances, isAwaited) => {
+    const starts = findFailedStarts(instances, earlier);
+    ({ earlier } = starts);
+    const found = starts.failed.find(isAwaited);
+    return found && failedProgressOf(found, `not started after ${Number(found.reason_details?.['attempts'])} attempts`);
+  };
+}

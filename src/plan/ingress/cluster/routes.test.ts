@@ -199,3 +199,35 @@ test('one stack can have 3,000 routes without options, whose host and service ha
   assert.equal(routesOf(cluster).length, 3000);
   assert.ok(JSON.stringify(cluster.tables.ingress.get('a')?.record).length < maxRecordBytes);
 });
+
+/** Returns whether a stack with 13 KiB of routes still gets them. */
+function hasSpaceForSmallStack(cluster: ModelCluster): boolean {
+  deploy(cluster, 'shop-web', [{ host: 'shop.example', unavailable_page: 'a'.repeat(13_000) }]);
+  return served(cluster).includes('shop.example/ shop-web');
+}
+
+test('a large stack takes no space of small ones by adding services while its others keep their routes', () => {
+  const cluster = almostFull();
+  const put = (at: number, count: number) =>
+    cluster.put('service', serviceOf(`blog-${at}`, { stack: 'blog', routes: largeRoutes(`blog${at}.example`, count), replicas: 0 }));
+  cluster.settle();
+  for (let at = 0; at < 33; at++) put(at, 4);
+  for (let at = 33; at < 61; at++) {
+    put(at, 1);
+    cluster.settle();
+    put(at, 2);
+  }
+  assert.ok(hasSpaceForSmallStack(cluster));
+});
+
+test('a large stack takes no space of small ones by adding certificates to its routes', () => {
+  const cluster = withIngress();
+  for (const more of [{}, { tls: 'secret', tls_secret: 'a'.repeat(30) }] as const) {
+    for (let at = 10; at < 65; at++) {
+      const routes = Array.from({ length: 60 }, (_, one) => ({ host: `blog-${at}-${one}.example`, ...more }));
+      cluster.put('service', serviceOf(`blog-${at}`, { stack: 'blog', routes, replicas: 0 }));
+    }
+    cluster.settle();
+  }
+  assert.ok(hasSpaceForSmallStack(cluster));
+});

@@ -52,20 +52,26 @@ export function fitIntoTable({ ingress, services }: ClusterTables, claims: Claim
         return { ...options, ...(certificates.delete(host) && name && { tls_secret: name }) };
       });
       const keptBytes = totalBytes(kept) + secretBytes({ routes, stack: one.own[0]?.stack ?? '' });
+      // Routes that a stack keeps count towards its size, or it could add one small service after another.
+      taken.set(one.owner, (taken.get(one.owner) ?? 0) + keptBytes);
       return { ...one, kept, keptBytes, isServed: totalBytes(one.own) <= totalBytes(had) };
     })
     .sort((a, b) => Number(b.isServed) - Number(a.isServed) || a.bytes - b.bytes || (a.service < b.service ? -1 : 1))
     .map((one) => {
-      const stackBytes = (taken.get(one.owner) ?? 0) + one.bytes;
+      const stackBytes = (taken.get(one.owner) ?? 0) + one.bytes - one.keptBytes;
       taken.set(one.owner, stackBytes);
-      return { ...one, stackBytes };
+      return { ...one, stackBytes, isSmall: stackBytes <= smallStackBytes };
     })
     .sort((a, b) => Number(b.isServed) - Number(a.isServed) || a.stackBytes - b.stackBytes);
   let total = ranked.reduce((sum, { keptBytes }) => sum + keptBytes, 0);
-  for (const { bytes, isServed, keptBytes, service, stackBytes } of ranked) {
-    const most = isServed || stackBytes <= smallStackBytes ? mostBytes : largeStackLimitBytes;
-    if (total - keptBytes + bytes <= most) total += bytes - keptBytes;
-    else refused.set(service, explain('routes_too_large', { service, bytes, most }));
+  let ofLarge = ranked.reduce((sum, { isSmall, keptBytes }) => sum + (isSmall ? 0 : keptBytes), 0);
+  for (const { bytes, isServed, isSmall, keptBytes, service } of ranked) {
+    const [growth, most] = [bytes - keptBytes, isSmall ? mostBytes : largeStackLimitBytes];
+    // Served routes do not give way to small stacks, but their secrets may have grown.
+    const used = isServed && !isSmall ? ofLarge : total;
+    if (growth > 0 && (used + growth > most || total + growth > mostBytes))
+      refused.set(service, explain('routes_too_large', { service, bytes, most }));
+    else [total, ofLarge] = [total + growth, ofLarge + (isSmall ? 0 : growth)];
   }
   const kept = ranked.flatMap((one) => (refused.has(one.service) ? one.kept : []));
   // If another service now claims the path of a kept route, it gets the path.

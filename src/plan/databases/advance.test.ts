@@ -222,10 +222,12 @@ for (const change of [{}, { update: { auto_rollback: true } }, { update: { pause
     );
   });
 
-test('a server that keeps its volume is rolled back like any service', () => {
+test('a server that keeps its volume is rolled back like any service, also if it gets a volume that it cannot write', () => {
   const cluster = clusterWithServer();
   cluster.becomesReady = () => false;
-  cluster.put('service', { ...serviceIn(cluster, 'main'), restart: 1, update: { auto_rollback: true } });
+  const server = serviceIn(cluster, 'main');
+  const volumes = [...(server.run?.volumes ?? []), { source: 'settings', target: '/etc/postgresql', read_only: true }];
+  cluster.put('service', { ...server, run: { ...server.run, volumes }, update: { auto_rollback: true } });
   cluster.settle();
   cluster.pass(3600);
   cluster.settle();

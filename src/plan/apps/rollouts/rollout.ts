@@ -120,9 +120,9 @@ function beginRollout(input: RolloutInput, previous: string | undefined): Rollou
   return canPause(input, from) ? { state: 'paused', ...common } : { state: 'progressing', ...common, deadline: deadlineOf(input) };
 }
 
-/** Checks whether a database server had other volumes in a revision. That revision lacks the later writes, so only a user returns to it. */
+/** Checks whether a database server wrote to other volumes in a revision. That one lacks the later writes, so only a user returns to it. */
 function leavesDatabase({ revisions, service: { record } }: RolloutInput, previous = ''): boolean {
-  const sourcesOf = (run: Run | undefined) => run?.volumes?.map(({ source }) => source).join();
+  const sourcesOf = (run: Run | undefined) => run?.volumes?.flatMap(({ read_only, source }) => (read_only ? [] : source)).join();
   return record.metadata?.[marker] === 'server' && sourcesOf(record.run) !== sourcesOf(revisions?.get(previous)?.record.spec.run);
 }
 

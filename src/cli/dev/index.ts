@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { readTable } from '#platform/config.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
-import { findProgram } from '#platform/system/exec.ts';
+import { findProgram, runTool } from '#platform/system/exec.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -153,8 +153,8 @@ async function join(machine: Machine, dir: string, ports: Ports, ctl: Ctl): Prom
   const isRoot = process.getuid?.() === 0;
   const users = isRoot ? '\n[process]\nuser = "root"\n' : '';
   const caddy = `${isRoot ? 'user = "root"\n' : ''}admin = "http://${host}:${ports.caddyAdmin}"\nlisten = ["${host}:${ports.routes}"]\n`;
-  // Containers need it to call services by name. Without them, no rules should stay behind.
-  const hasFilter = isRoot && (await hasDocker(made));
+  // Containers need it to call services by name. Without them, no rules should stay behind. With a filter that fails, no process starts.
+  const hasFilter = isRoot && (await hasDocker(made)) && (await runTool('nft', ['list', 'tables']).catch(() => undefined))?.status === 0;
   const text = (await readFile(made, 'utf8'))
     .replace('mode = "managed"\n', (mode) => mode + caddy)
     .replace('[mesh]\n', (mesh) => `${mesh}packet_filter = ${hasFilter}\n${isRoot ? 'user = "root"\n' : ''}`);
@@ -171,7 +171,7 @@ async function hasDocker(agentConfig: string): Promise<boolean> {
 async function driversIn(agentConfig: string): Promise<string> {
   if (!(await hasDocker(agentConfig))) return `without Docker: to run containers, set enabled = true in [docker] in ${agentConfig}`;
   const { packet_filter: hasFilter = true } = ((await readTable(agentConfig))['mesh'] ?? {}) as { packet_filter?: boolean };
-  const names = hasFilter ? '' : '. Containers cannot call services by name: that needs root, and packet_filter = true in [mesh]';
+  const names = hasFilter ? '' : '. Containers cannot call services by name: that needs root, nftables, and packet_filter = true in [mesh]';
   return `with the process driver and Docker${names}`;
 }
 

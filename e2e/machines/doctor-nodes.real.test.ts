@@ -98,7 +98,8 @@ test('an agent that was started by hand does not reboot its machine, and the dra
   const { code, stderr, stdout } = await cluster.admin.ctl(['node', 'reboot', 'node-2', '--wait', '3m']);
   assert.match(stdout, /could not reboot the machine: it does not run as photoncloud-agent.service/, stderr);
   assert.equal(code, 1);
-  assert.doesNotMatch(await mustCtl(cluster, 'get', 'node', 'node-2', '-o', 'json'), /"intent"|"reboot"/);
+  const { intent, reboot } = JSON.parse(await mustCtl(cluster, 'get', 'node', 'node-2', '-o', 'json')) as Record<string, unknown>;
+  assert.deepEqual([intent, reboot], [undefined, undefined]);
 });
 
 test('the policy of a node refuses its reboot', async () => {

@@ -122,7 +122,8 @@ async function showChange(
   if (isUnderWay) progressContext(context).terminal.out('it is under way already\n');
   const { change, code } = await followWait(context, context.ops.waitDatabaseChange({ server, request_id: id }), forEverMs);
   for (const line of change?.output ?? []) context.terminal.err(`${visible(line)}\n`);
-  if (code === exitCodes.interrupted) context.terminal.err(`To cancel it: photoncloud-ctl db cancel ${server}\n`);
+  if (code === exitCodes.interrupted)
+    context.terminal.err(`To follow it: photoncloud-ctl why ${server}. To cancel it: photoncloud-ctl db cancel ${server}\n`);
   return { code, change };
 }
 

@@ -107,6 +107,13 @@ for (const [why, { before, later }] of Object.entries(failures))
     assert.deepEqual(blockedOf(cluster), []);
   });
 
+test('why names an upgrade among the next steps, also before the controller has changed anything', () => {
+  const cluster = clusterWithServer();
+  requestUpgrade(cluster);
+  const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' };
+  assert.ok(explain(input, { kind: 'service', ids: ['main'] })?.next.some(({ action }) => action.endsWith('continues the upgrade')));
+});
+
 test('a new leader keeps the new version although it fails, because it may have taken writes', () => {
   const cluster = clusterWithServer();
   requestUpgrade(cluster);

@@ -347,5 +347,8 @@ function explainDatabaseChange(why: Why, name: string): void {
   const change = why.tables.databaseChanges.get(name)?.record;
   const failure = change && changeFailure(change, why.snapshot.nowMs);
   if (failure) why.block(`service ${name}`, { ...failure, since: change.since });
-  else if (change && change.outcome === undefined) why.answer.actual.push(explainChange(change).message);
+  else if (change && change.outcome === undefined) {
+    why.answer.actual.push(explainChange(change).message);
+    why.follow(`the controller continues the ${change.upgrade ? 'upgrade' : 'rotation'}`, 'now');
+  }
 }

@@ -137,6 +137,19 @@ test('a process calls other services through its sidecar, and no other process c
   for (const target of attempts) assert.equal(await inApp('plain', `curl -fs -d 'echo reached' ${target}; echo done`), 'done\n', target);
 });
 
+test('while nft fails, a process that has ended stays down, why names the firewall, and the repair starts it', async () => {
+  const { first } = cluster;
+  await first.must(`mv /usr/sbin/nft /root/nft; printf '#!/bin/sh\\necho out of order >&2; exit 1' >/usr/sbin/nft; chmod +x /usr/sbin/nft
+    systemctl restart photoncloud-agent; systemctl stop 'photoncloud-app-plain-*'`);
+  try {
+    await reasonOf('plain', /^process_unisolated/);
+    assert.match((await deployer.ctl(['why', 'plain'])).stdout, /starts no process .*out of order\n.*make nftables work/);
+  } finally {
+    await first.must('mv /root/nft /usr/sbin/nft');
+  }
+  await readyInstances(cluster, 'plain', 1);
+});
+
 const containerAt = (name: string, port: number, fields: Manifest = {}): Manifest =>
   serviceOf(name, fields, { image: busyboxImage, host_port: port });
 

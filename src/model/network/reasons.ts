@@ -113,7 +113,12 @@ export const networkReasons = {
     { problem: 'text' },
     ({ problem }) =>
       `the agent can't protect apps from other users of the machine and from its network, and containers can't call services by name: ${problem}`,
-    'install nftables, and restart photoncloud-agent as root, without mesh.packet_filter = false in its configuration',
+    'fix that cause on the node. The agent needs nftables and root, and no mesh.packet_filter = false in its configuration',
+  ),
+  process_unisolated: row(
+    { problem: 'text' },
+    ({ problem }) => `its node starts no process while its firewall fails, because processes could call as other services: ${problem}`,
+    'make nftables work on the node; the process then starts by itself',
   ),
   internal_open: row(
     { problem: 'text' },

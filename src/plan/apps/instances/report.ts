@@ -101,6 +101,9 @@ export function instanceVerdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: 
     if (unit.state === 'exited' && snapshot.isShuttingDown) return unhealthy(reasonOf('rebooting'));
     if (unit.state === 'exited' && halted !== undefined)
       return unhealthy(reasonOf('store_outage', { after_s: work.assignment.stop_after_s ?? 0 }));
+    // The firewall, not the app, is why it stays down.
+    if (unit.state === 'exited' && (waits?.reason_code === 'process_unisolated' || waits?.reason_code === 'internal_open'))
+      return { state: 'unhealthy', ...waits };
     if (unit.state === 'exited') return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
     if (restarting) return unhealthy(restarting.reason);
   } else if (work.refusal) return notReady(record, reasonFields(work.refusal));

@@ -1,7 +1,7 @@
 // agent/network/firewall/isolation.real.test.ts tests the rules with packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Assignment } from '#model/core/generated.ts';
+import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
 import {
   applied,
   assignment,
@@ -15,6 +15,7 @@ import {
 } from '#plan/loops/node/testing/fixtures.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { newPortsOf } from '#plan/network/ports/port-table.ts';
+import { instanceVerdictOf } from '#plan/apps/instances/report.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
 import { filterProblem, metadataGate, namesOf, packetFilterKey, planPacketFilter } from './updates.ts';
@@ -528,7 +529,12 @@ test('a process waits while the firewall of an agent of root fails, but not with
     const engines = { docker: undefined, process: { known: true, value: [unit('tool-0', { state }, 'tool')] } } as const;
     const change = { assignments: [{ ...process('tool-0', 'tool'), mesh: { mode: 'none' } } as const], engines };
     const broken = [node({}, { view }, change), node({}, {}, { ...change, waits })];
-    assert.deepEqual(broken.map(outcome), ['isolation_off', 'isolation_off']);
+    assert.deepEqual(broken.map(outcome), ['process_unisolated', 'process_unisolated']);
+    for (const snapshot of broken) {
+      const [work = assert.fail()] = localInstancesOf(snapshot);
+      const record = { instance_id: 'tool-0', service: 'tool', state: 'unhealthy' } as ServiceInstance;
+      assert.equal(instanceVerdictOf(snapshot, planNode(snapshot), work, record).reason_code, 'process_unisolated');
+    }
     assert.equal(outcome(node({}, {}, change)), 'network_pending');
     const { packetFilter: _none, ...off } = node({}, {}, change);
     const others = [node(afterWrite(), {}, change), node({}, { view, agentUid: 1000 }, change), off];

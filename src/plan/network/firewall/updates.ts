@@ -132,7 +132,9 @@ export function isFilterBroken({ packetFilter, waits }: NodeSnapshot): boolean {
 export function processGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const abilities = appAbilitiesOf(assignment);
   if (!abilities?.usesMachineUsers || abilities.isModule || snapshot.packetFilter?.agentUid !== 0) return undefined;
-  if (isFilterBroken(snapshot)) return filterProblem(snapshot);
+  const { view } = snapshot.packetFilter;
+  const problem = view.known ? snapshot.waits.get(packetFilterKey)?.message : view.reason;
+  if (problem !== undefined) return reasonOf('process_unisolated', { problem });
   return isTablePending(snapshot) ? reasonOf('network_pending', { service: assignment.service }) : undefined;
 }
 

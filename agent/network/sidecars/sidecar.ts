@@ -315,9 +315,9 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
     return ((await ask(socketPath, 'GET', `/connections?${query.toString()}`).catch(() => undefined)) ?? {}) as Record<string, unknown>;
   };
   /** Returns the checked rows of an answer; undefined if there is none, or `check` throws. */
-  const listOf = <T, R>(method: 'GET' | 'POST', path: string, check: (row: T) => R): Promise<R[] | undefined> =>
+  const listOf = <R>(method: 'GET' | 'POST', path: string, check: (row: never) => R): Promise<R[] | undefined> =>
     ask(socketPath, method, path)
-      .then((rows) => (rows as T[]).map(check))
+      .then((rows) => (rows as never[]).map(check))
       .catch(() => undefined);
   return {
     async inboundConnections(service, instanceId) {

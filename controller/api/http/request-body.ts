@@ -175,6 +175,7 @@ export function parseBody(body: Buffer): unknown {
 }
 
 /** Returns the body as the type that `checks` describe. By default all fields are required. Throws `invalid_argument`. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- The one cast of a checked body is here, not in each caller.
 function check<T = Fields>(fields: unknown, checks: Readonly<Record<string, Check>>, required = Object.keys(checks)): T {
   if (!isObject(fields)) throw new PhotonError('invalid_argument', 'the body is not a JSON object');
   const known = Object.keys(checks);

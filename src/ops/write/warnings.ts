@@ -201,8 +201,7 @@ async function remarkRoutes(context: OpContext, changes: readonly Change[], serv
       entries.set(key, { ...(entries.get(key) ?? created), modRevision: Number.MAX_SAFE_INTEGER, record: record as Service });
   }
   const statuses = new Map<string, Entry<ServiceStatus>>();
-  for (const found of await listKind(context, 'service-status'))
-    if (found.ok) statuses.set(keyIdsOf(found)[0] ?? '', found.entry as Entry<ServiceStatus>);
+  for (const found of await listKind(context, 'service-status')) if (found.ok) statuses.set(keyIdsOf(found)[0] ?? '', found.entry);
   for (const conflict of (await compute(context, () => settleRoutes([...entries.values()], statuses))).conflicts) {
     const change = services.find(({ manifest }) => manifest.key === conflict.key);
     const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', conflict.claim.service) });

@@ -464,10 +464,11 @@ async function killNode(parts: Parts, agents: AgentHandle[], nodeId: string): Pr
   if (docker) await removeLabelled(docker.socketPath, `photoncloud.cluster=${parts.clusterId}`, `photoncloud.node=${nodeId}`);
 }
 
-/** The JSON lines of a program's log, parsed. */
+/** Returns the JSON lines of a program's log, without a line that the program is still writing. */
 export function logLines(program: Program): Record<string, unknown>[] {
   return readFileSync(program.logFile, 'utf8')
     .split('\n')
+    .slice(0, -1)
     .filter((line) => line.startsWith('{'))
     .map((line) => JSON.parse(line) as Record<string, unknown>);
 }

@@ -75,7 +75,11 @@ async function joinMachine(command: string): Promise<void> {
   const program = join(programDir, name);
   const joined = await run(process.execPath, [program, ...words, ...places], { env: environment() });
   assert.equal(joined.code, 0, joined.stdout + joined.stderr);
-  const text = readFileSync(file, 'utf8').replace('mode = "managed"', 'mode = "off"').replace('enabled = true', 'enabled = false');
+  const text = readFileSync(file, 'utf8')
+    .replace('mode = "managed"', 'mode = "off"')
+    .replace('enabled = true', 'enabled = false')
+    // Without nftables, an agent of root starts processes only if its firewall is turned off.
+    .replace('[mesh]\n', '[mesh]\npacket_filter = false\n');
   writeFileSync(file, `${text}\n[process]\nuser = "${processUser}"\n[health]\nlisten = "127.0.0.1:${await freePort()}"\n`);
   const args = [program, '--config', file];
   startProgram(scratch, { name, command: process.execPath, args, env: environment(), logFile: join(scratch.dir, 'agent.log') });

@@ -153,7 +153,7 @@ async function join(machine: Machine, dir: string, ports: Ports, ctl: Ctl): Prom
   const isRoot = process.getuid?.() === 0;
   const users = isRoot ? '\n[process]\nuser = "root"\n' : '';
   const caddy = `${isRoot ? 'user = "root"\n' : ''}admin = "http://${host}:${ports.caddyAdmin}"\nlisten = ["${host}:${ports.routes}"]\n`;
-  // Containers need it to call services by name. Without them, no rules should stay behind. With a filter that fails, no process starts.
+  // Containers need it to call services by name. Without them, no rules should stay behind.
   const hasFilter = isRoot && (await hasDocker(made)) && (await runTool('nft', ['list', 'tables']).catch(() => undefined))?.status === 0;
   const text = (await readFile(made, 'utf8'))
     .replace('mode = "managed"\n', (mode) => mode + caddy)

@@ -112,13 +112,13 @@ export const networkReasons = {
   isolation_off: row(
     { problem: 'text' },
     ({ problem }) =>
-      `the agent can't protect apps from other users of the machine and from its network, and containers can't call services by name: ${problem}`,
+      `the agent can't update its firewall rules, so apps may be open to the machine's users and network, and calls by name may fail: ${problem}`,
     'fix that cause on the node. The agent needs nftables and root, and no mesh.packet_filter = false in its configuration',
   ),
   process_unisolated: row(
     { problem: 'text' },
     ({ problem }) => `its node starts no process while its firewall fails, because processes could call as other services: ${problem}`,
-    'make nftables work on the node; the process then starts by itself',
+    'make nftables work on the node, where nft list tables must succeed; the process then starts by itself',
   ),
   internal_open: row(
     { problem: 'text' },

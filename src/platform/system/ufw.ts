@@ -1,4 +1,5 @@
 // Runs ufw so that it undoes no change of another call of ufw.
+import { PhotonError } from '#model/core/errors.ts';
 import { runProgram } from './exec.ts';
 
 const callMs = 60_000;
@@ -13,7 +14,14 @@ fcntl.lockf(lock, fcntl.LOCK_EX)
 os.set_inheritable(lock, True)
 os.execvp('ufw', ['ufw', *sys.argv[1:]])`;
 
-/** Runs ufw and returns its output. Throws `process_failed`, or `aborted` after a minute. */
-export function runUfw(args: readonly string[]): Promise<string> {
-  return runProgram('python3', ['-I', '-c', lockAndRun, ...args], { signal: AbortSignal.timeout(callMs) });
+/** Runs ufw and returns its output. Throws `process_failed`, also after a minute. */
+export async function runUfw(args: readonly string[]): Promise<string> {
+  const signal = AbortSignal.timeout(callMs);
+  try {
+    return await runProgram('python3', ['-I', '-c', lockAndRun, ...args], { signal });
+  } catch (cause) {
+    if (!signal.aborted) throw cause;
+    const next = 'Another program may hold its lock. Find it with: lslocks | grep ufw';
+    throw new PhotonError('process_failed', `ufw ${args.join(' ')} did not finish within a minute`, { cause, next });
+  }
 }

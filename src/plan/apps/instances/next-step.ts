@@ -5,10 +5,8 @@
 import { imageKey } from '#plan/core/node/images-view.ts';
 import {
   areNamesUnproven,
-  internalGate,
+  filterGate,
   isFilterPending,
-  metadataGate,
-  processGate,
   isHostFilterPending,
   isSidecarPending,
   isSidecarStarting,
@@ -167,7 +165,7 @@ function stepsTowardsRunning(at: Position): Steps {
       const why = crash && sentenceOf(crash.reason);
       if (why !== undefined && remainingMs > 0)
         return blocked(reasonOf('crashed', { problem: why, failures: crash?.failures }), remainingMs);
-      const unconfined = filterGate(at);
+      const unconfined = filterGate(snapshot, work.assignment);
       if (unconfined) return blocked(unconfined);
       const reason =
         work.memory.halted === undefined ? (why ?? 'it has exited') : 'the store is reachable again and still has its assignment';
@@ -209,11 +207,6 @@ function isBroken({ snapshot, work }: Position): boolean {
   return wait?.code === 'unit_broken' && wait.failures >= brokenAfter;
 }
 
-/** Returns why a start must wait for the firewall rules that confine the app. Every start waits for them. */
-function filterGate({ snapshot, work: { assignment } }: Position): Reason | undefined {
-  return processGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
-}
-
 /**
  * Returns why a first start, also that after a boot, must wait: for the rules of its bridge, for a certificate, without which the sidecar
  * can't identify the app to other services, or for a sidecar that responds to its first DNS query.
@@ -224,7 +217,7 @@ function startGate(at: Position): Reason | undefined {
   const network = abilitiesOf(run).hasOwnNetwork ? containerNetworkOf(snapshot, work.assignment) : undefined;
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
   if (isHostFilterPending(snapshot, work.assignment)) return reasonOf('network_pending', { service: work.assignment.service });
-  const unconfined = filterGate(at);
+  const unconfined = filterGate(snapshot, work.assignment);
   if (unconfined) return unconfined;
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;

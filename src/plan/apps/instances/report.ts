@@ -53,7 +53,7 @@ import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
 import { isAlmostFull } from '#plan/images/unused-images.ts';
 import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
-import { filterProblem, isFilterBroken } from '#plan/network/firewall/updates.ts';
+import { filterFailureOf, filterGate, filterProblem } from '#plan/network/firewall/updates.ts';
 import { trustedHere } from '#plan/certificates/trust-bundle.ts';
 import { divergedCopies, reportedMarks } from '#plan/volumes/marks.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
@@ -102,7 +102,7 @@ export function instanceVerdictOf(snapshot: NodeSnapshot, plan: NodePlan, work: 
     if (unit.state === 'exited' && halted !== undefined)
       return unhealthy(reasonOf('store_outage', { after_s: work.assignment.stop_after_s ?? 0 }));
     // The firewall, not the app, is why it stays down.
-    if (unit.state === 'exited' && (waits?.reason_code === 'process_unisolated' || waits?.reason_code === 'internal_open'))
+    if (unit.state === 'exited' && waits?.reason_code && waits.reason_code === filterGate(snapshot, work.assignment)?.code)
       return { state: 'unhealthy', ...waits };
     if (unit.state === 'exited') return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
     if (restarting) return unhealthy(restarting.reason);
@@ -382,7 +382,8 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   for (const reason of closedStreams(snapshot)) add('route_closed', reason);
   const unfiltered = filterProblem(snapshot);
   // Also on an empty node: otherwise it would get instances again.
-  if (unfiltered && isFilterBroken(snapshot)) add('isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) }));
+  if (unfiltered && filterFailureOf(snapshot) !== undefined)
+    add('isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) }));
   else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment))) add(unfiltered.code, unfiltered);
   const detour = localCallsProblem(snapshot);
   if (detour) add('local_calls_off', detour);

@@ -18,7 +18,7 @@ import { newPortsOf } from '#plan/network/ports/port-table.ts';
 import { instanceVerdictOf } from '#plan/apps/instances/report.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
-import { filterProblem, metadataGate, namesOf, packetFilterKey, planPacketFilter } from './updates.ts';
+import { filterGate, filterProblem, namesOf, packetFilterKey, planPacketFilter } from './updates.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
@@ -518,7 +518,7 @@ test('an internal container starts only while the kernel has its rule', () => {
   assert.equal(outcome(off), 'internal_open');
 });
 
-test('a process waits while the firewall of an agent of root fails, but not without root or with the firewall off', () => {
+test('a process waits while the firewall of an agent of root fails, but not without root, with the firewall off, or as root', () => {
   const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
   const view = { known: false, reason: 'nft is not installed' } as const;
   const outcome = (snapshot: NodeSnapshot): string | undefined => {
@@ -538,7 +538,8 @@ test('a process waits while the firewall of an agent of root fails, but not with
     assert.equal(outcome(node({}, {}, change)), 'network_pending');
     const { packetFilter: _none, ...off } = node({}, {}, change);
     const others = [node(afterWrite(), {}, change), node({}, { view, agentUid: 1000 }, change), off];
-    assert.deepEqual(others.map(outcome), ['starts', 'starts', 'starts']);
+    others.push(node({}, { view }, { ...change, processUsers: new Map([['tool', 'root']]) }));
+    assert.deepEqual(others.map(outcome), ['starts', 'starts', 'starts', 'starts']);
   }
 });
 
@@ -555,7 +556,7 @@ test("a bridge reaches a cloud's metadata only while all its containers ask for 
   assert.ok(!isOpen(rulesFor([asking('web-0', true)], unit('web-1'))), 'a container without a record');
   const starts = (asks: boolean, rules: FirewallRules): boolean => {
     const snapshot = node({ table: 'current', written: { rules } }, {}, { assignments: [asking('web-0', asks)] });
-    return metadataGate(snapshot, asking('web-0', asks)) === undefined;
+    return filterGate(snapshot, asking('web-0', asks)) === undefined;
   };
   assert.deepEqual([starts(false, closed), starts(false, open), starts(true, closed), starts(true, open)], [true, false, false, true]);
 });

@@ -11,6 +11,7 @@ import type { LocalInstance, Steps } from '#plan/core/node/local-instance.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { containerNetworkOf } from '#plan/network/addresses/service-addresses.ts';
 import { downAfterExits, meshKey, meshProcessOf, type NodeAction, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
+import { processUserOf } from '#plan/grants/process-users.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
 import { hostsAfter } from './hosts-file.ts';
 import { planDockerRule, localCallRulesOf } from './local-calls.ts';
@@ -101,7 +102,7 @@ export function isSidecarStarting({ mesh, waits }: NodeSnapshot, service: string
 }
 
 /** Returns why a container with `run.internal` must not start: without its rule, it would reach other networks. */
-export function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
+function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   if (!assignment.run?.internal) return undefined;
   const { packetFilter, waits } = snapshot;
   if (!packetFilter) return reasonOf('internal_open', { problem: 'mesh.packet_filter is false' });
@@ -114,7 +115,7 @@ export function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Re
 }
 
 /** Returns why a container must wait: its bridge is still open to the metadata service for other instances, or not yet for this one. */
-export function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
+function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const { run, service } = assignment;
   const [view, bridge] = [snapshot.packetFilter?.view, containerNetworkOf(snapshot, assignment)?.bridge];
   if (!view?.known || bridge === undefined) return undefined;
@@ -123,19 +124,24 @@ export function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Re
   return (run?.cloud_metadata ? !isOpen && willOpen() : isOpen) ? reasonOf('network_pending', { service }) : undefined;
 }
 
-/** Checks whether an agent that runs as root fails to load its firewall rules. An agent without root never could load them. */
-export function isFilterBroken({ packetFilter, waits }: NodeSnapshot): boolean {
-  return packetFilter?.agentUid === 0 && (!packetFilter.view.known || waits.has(packetFilterKey));
+/** Returns why an agent that runs as root fails to load its firewall rules. An agent without root never could load them. */
+export function filterFailureOf({ packetFilter, waits }: NodeSnapshot): string | undefined {
+  if (packetFilter?.agentUid !== 0) return undefined;
+  return packetFilter.view.known ? waits.get(packetFilterKey)?.message : packetFilter.view.reason;
 }
 
-/** Returns why a process must not start: without the rules that an agent of root should have, it could call as another service. */
-export function processGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
+/** Returns why a process must not start: without the rules, it could call as another service. No rule keeps root from that. */
+function processGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const abilities = appAbilitiesOf(assignment);
   if (!abilities?.usesMachineUsers || abilities.isModule || snapshot.packetFilter?.agentUid !== 0) return undefined;
-  const { view } = snapshot.packetFilter;
-  const problem = view.known ? snapshot.waits.get(packetFilterKey)?.message : view.reason;
+  const problem = processUserOf(snapshot.processUsers, assignment) === 'root' ? undefined : filterFailureOf(snapshot);
   if (problem !== undefined) return reasonOf('process_unisolated', { problem });
   return isTablePending(snapshot) ? reasonOf('network_pending', { service: assignment.service }) : undefined;
+}
+
+/** Returns why a start must wait for the firewall rules that confine the app. Every start waits for them. */
+export function filterGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
+  return processGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
 }
 
 /** Returns what is open on this node, or does not work. */

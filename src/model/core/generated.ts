@@ -219,6 +219,13 @@ export type RouteSticky = boolean;
  */
 export type RoutePage = string;
 /**
+ * IPv4 address of its container on the bridge of its service, if other nodes can route calls to it. Observed by the agent.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "container_address".
+ */
+export type ContainerAddress = string;
+/**
  * The TCP ports at which its container has listened so far, if it belongs to a stack. Observed by the agent.
  *
  * @maxItems 64
@@ -3074,6 +3081,11 @@ export interface InstanceReport {
    * Id of the container or pid of the process.
    */
   container_id?: string;
+  container_address?: ContainerAddress;
+  /**
+   * A TCP port.
+   */
+  container_port?: number;
   listening_ports?: ListeningPorts;
   secret_versions?: SecretVersions;
   has_image_volumes?: HasImageVolumes;
@@ -5233,6 +5245,11 @@ export interface ServiceInstance {
    * Id of the container or pid of the process.
    */
   container_id?: string;
+  container_address?: ContainerAddress;
+  /**
+   * A TCP port.
+   */
+  container_port?: number;
   listening_ports?: ListeningPorts;
   secret_versions?: SecretVersions;
   has_image_volumes?: HasImageVolumes;

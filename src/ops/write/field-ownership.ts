@@ -93,6 +93,8 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     started: 'agent',
     restarts: 'agent',
     container_id: 'agent',
+    container_address: 'agent',
+    container_port: 'agent',
     listening_ports: 'agent',
     secret_versions: 'agent',
     has_image_volumes: 'agent',

@@ -68,6 +68,8 @@ import { NodeVolumes } from '#agent/explain/usage/volumes.ts';
 import { restoreWireguard, Wireguard } from '#agent/network/wireguard/wireguard.ts';
 import { Ufw } from '#agent/network/firewall/ufw.ts';
 import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
+import { hostSubnets } from '#platform/net/host-subnets.ts';
+import { wireguardInterface } from '#model/network/wireguard.ts';
 import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
@@ -139,7 +141,8 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     prober: createProber(),
     reboot: rebootMachine,
     localNetwork,
-    wireguard: isInMesh(config) ? new Wireguard({ ...own, clock: systemClock, config, log, random: systemRandom, controllers }) : undefined,
+    wireguard: new Wireguard({ ...own, clock: systemClock, config, log, random: systemRandom, controllers }),
+    hostNetworks: () => hostSubnets(wireguardInterface),
     ufw: isAgentUnit() ? new Ufw({ ...own, clock: systemClock, config, log, random: systemRandom, apiPort: api?.apiPort }) : undefined,
     ...(asking && { signer: createSigner(asking), controllers, askLogin: (request) => askLogin(asking, request) }),
     ...(process.getuid?.() === 0 && { prepareCaddyUser: () => prepareCaddyUser(config, log) }),
@@ -160,8 +163,6 @@ function warnOfForgotten(processes: readonly string[], log: Log): void {
   if (processes.length > 0)
     log.warn({ processes }, 'stopped processes whose state is missing in data_dir; the agent restarts those that it needs');
 }
-
-const isInMesh = ({ data_dir }: AgentConfig): boolean => existsSync(pathsOf(data_dir).wireguard);
 
 function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking: SignerOptions | undefined) {
   const noController = new PhotonError('invalid_config', 'backups need controller.api in the configuration of the agent');
@@ -254,7 +255,9 @@ async function configOf({ config: file, join }: Flags, signal: AbortSignal): Pro
   const config = await joinCluster(interfaces, join, signal).catch((thrown: unknown) => goOn(thrown, join));
   const runs = await runsAlready(config);
   const isUnit = release !== undefined && join.start && file === defaultConfigFile && hasSystemd();
-  if (isUnit && isInMesh(config)) await startUnit(wireguardUnit);
+  // The agent itself restores a mesh for containers.
+  const mesh = await readWireguardState(diskFiles, pathsOf(config.data_dir));
+  if (isUnit && mesh && !mesh.isForContainers) await startUnit(wireguardUnit);
   if (runs) say('its agent is already running, and loads the new identity by itself');
   else if (isUnit) await startUnit('photoncloud-agent').then(() => say('its agent runs as photoncloud-agent.service'));
   else say(`${join.start ? 'starting its agent; from now on, start it with' : 'start its agent with'}: photoncloud-agent --config ${file}`);

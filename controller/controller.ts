@@ -17,6 +17,8 @@ import { type OwnerlessSince, planCertificates } from '#plan/certificates/revoke
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { type ClusterFindings, eventsOfAction, eventsOfFindings, findingsOf } from '#plan/loops/cluster/events.ts';
 import { planAddresses } from '#plan/network/names/plan.ts';
+import { planContainerMesh } from '#plan/network/wireguard/container-mesh.ts';
+import { planRanges } from '#plan/network/addresses/node-ranges.ts';
 import { neededImages } from '#plan/images/needed-images.ts';
 import { PlanCache } from '#plan/loops/cluster/plan-cache.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -129,6 +131,8 @@ export class Controller {
   readonly #parse = oncePer((kv: KeyValue) => parseEntry(this.#config.clusterId, kv));
   /** The state of `nameChanges` that needs no more writes; a full pass checks again, as time frees addresses. */
   #settledNames: number | undefined;
+  /** The same for the ranges and the peers of nodes. */
+  #settledNodes: number | undefined;
   /** What all nodes together ask for again and again. */
   #needed: { changes: number; images: ReadonlySet<string> | undefined } | undefined;
   #findings: ClusterFindings | undefined;
@@ -389,6 +393,12 @@ export class Controller {
       const addresses = planAddresses(snapshot);
       plan.actions.push(...addresses);
       this.#settledNames = addresses.length === 0 ? snapshot.tables.nameChanges : undefined;
+    }
+    if (full || this.#settledNodes !== snapshot.tables.nodeChanges) {
+      const networks = [...planRanges(snapshot.tables), ...planContainerMesh(snapshot.tables)];
+      // First, as the bridges of new instances wait for them.
+      plan.actions.unshift(...networks);
+      this.#settledNodes = networks.length === 0 ? snapshot.tables.nodeChanges : undefined;
     }
     const planMs = clock.monotonic() - startedMs;
     if (plan.massLoss) this.#view.noteMassLoss();

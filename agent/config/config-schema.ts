@@ -1,6 +1,5 @@
 // The JSON Schema of node-agent.toml. config-validator.ts is generated from it.
 import { containerEngines } from '#model/nodes/container-engines.ts';
-import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { driverNames } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
 import { clusterSection, type ConfigSchema, healthSection, listenAddress, logSection, section } from '#platform/config.ts';
@@ -42,7 +41,6 @@ const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
     network_pool: {
       type: 'string',
       pattern: '^[0-9.]+/[0-9]+$',
-      default: defaultNetworkPool,
       description: 'a subnet such as 10.210.0.0/16',
     },
     network_prefix: { type: 'integer', minimum: 16, maximum: 29, default: 26 },

@@ -23,7 +23,8 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
     enabled: boolean;
     engine?: ContainerEngineName;
     socket?: string;
-    network_pool: string;
+    /** Absent: the node's range, then the default pool. */
+    network_pool?: string;
     network_prefix: number;
     debug_image: string;
   };

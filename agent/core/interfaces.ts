@@ -1,5 +1,8 @@
 // Everything that an agent uses outside itself, real or simulated.
 import type { LoginRequest } from '#api/protocol.ts';
+import type { NodeReport } from '#model/core/generated.ts';
+import type { NodeRange } from '#plan/core/node/network-view.ts';
+import type { Subnet } from '#plan/core/subnet.ts';
 import type { FoundCopy } from '#plan/volumes/copy-ids.ts';
 import type {
   BasePorts,
@@ -80,8 +83,10 @@ export interface AgentInterfaces extends BasePorts {
   reboot?: () => Promise<void>;
   /** Absent unless the agent runs as the unit of an installation. */
   ufw?: (Part & { conditions(): ConditionView[] }) | undefined;
-  /** Absent if the node is in no WireGuard mesh. */
-  wireguard?: (Part & { conditions(): ConditionView[] }) | undefined;
+  /** Absent if the agent has no machine of its own. */
+  wireguard?: WireguardPart;
+  /** The networks of the machine, without those of the WireGuard mesh. */
+  hostNetworks?: () => Promise<Subnet[]>;
   /** Absent if no controller is configured. */
   signer?: Signer;
   /** The same. Never rejects. */
@@ -121,6 +126,17 @@ export interface AgentInterfaces extends BasePorts {
   apiPort?: number;
   /** Environment of the sidecar and Caddy. */
   environment: Record<string, string>;
+}
+
+/** Keeps the node in its cluster's WireGuard mesh, if there is one. */
+export interface WireguardPart extends Part {
+  conditions(): ConditionView[];
+  /** Returns the ranges that go straight to a connected node; undefined if this node is in no mesh. */
+  directRanges(): readonly NodeRange[] | undefined;
+  /** Returns this node's key and connections; undefined if it has no key in a mesh. */
+  report(): NodeReport['wireguard'];
+  /** Sets the function to call when one of these results has changed. */
+  onChange(listener: () => void): void;
 }
 
 /** No call rejects. */

@@ -105,7 +105,11 @@ async function meshKeyOf(files: Files, dataDir: string): Promise<string> {
 
 async function saveMesh(files: Files, dataDir: string, { cluster, wireguard }: Joined, meshKey: string): Promise<void> {
   const paths = pathsOf(dataDir);
-  if (!wireguard) return files.remove(paths.wireguard);
+  if (!wireguard) {
+    // In a mesh for containers, the agent then creates a new key.
+    await files.remove(paths.wireguardKey);
+    return files.remove(paths.wireguard);
+  }
   await writeOwnKey(files, paths, meshKey);
   await writeWireguardState(
     files,
@@ -153,7 +157,8 @@ async function refuseIgnoredFlags(config: AgentConfig, interfaces: JoinInterface
       next: 'First remove it from its cluster: docs/drain.md#remove-a-machine-for-good',
     });
   if (ip === undefined) return;
-  const mesh = await readWireguardState(interfaces.files, pathsOf(config.data_dir));
+  const saved = await readWireguardState(interfaces.files, pathsOf(config.data_dir));
+  const mesh = saved?.isForContainers ? undefined : saved;
   const actual = mesh ? mesh.peers.find(({ address }) => address === mesh.address)?.endpoint : await recordedIp(config, interfaces, apis);
   const change = `photoncloud-ctl edit ${mesh ? `peer ${mesh.address}` : `node ${nodeId}`}`;
   if (actual === undefined) interfaces.say(`--ip has no effect on a node, and its address is not known here. To change it: ${change}`);

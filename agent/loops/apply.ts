@@ -20,6 +20,7 @@ import type { LocalCalls } from '#agent/network/firewall/local-calls.ts';
 import type { LocalPath } from '#agent/network/firewall/local-path.ts';
 import type { LocalTargets } from '#agent/network/firewall/local-targets.ts';
 import type { FilterObserver } from '#agent/network/firewall/observe.ts';
+import type { NodeRanges } from '#agent/network/ranges.ts';
 import type { ImageCleaner } from '#agent/images/image-cleaner.ts';
 import type { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
 import type { NodeIdentity } from '#agent/certificates/node-certificate.ts';
@@ -60,6 +61,7 @@ export interface ApplyContext {
   localTargets: LocalTargets;
   localCalls: LocalCalls;
   localPath: LocalPath;
+  ranges: NodeRanges;
   users: ServiceUsers;
   secretCache: SecretCache;
   secretFiles: InstanceFiles;
@@ -120,7 +122,7 @@ function unitHandlers(context: ApplyContext) {
   const kept = new Set<string>();
   return {
     ensure_network: async ({ hasIpv6, service }) => {
-      await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(service, hasIpv6);
+      await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(service, hasIpv6, await context.ranges.forNewBridge());
     },
     remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
     ensure_image: async ({ driver, image, instance, service, stack }, signal) => {

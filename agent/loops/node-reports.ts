@@ -96,7 +96,7 @@ export class NodeReports implements Part {
   async follow({ reading, snapshot, plan, work }: PassResult): Promise<void> {
     const session = this.#options.session();
     if (reading.trustLevel !== 'trusted' || !reading.node || !session) return;
-    const { apiPort, facts, pushed } = this.#options.context.interfaces;
+    const { apiPort, facts, pushed, wireguard } = this.#options.context.interfaces;
     const conditions = [...reading.conditions, ...(await this.#warningConditions(snapshot.assignments))];
     const { node } = reading;
     const address = await this.#addressCheck.check(node.ip);
@@ -131,6 +131,7 @@ export class NodeReports implements Part {
         volumes,
         pools,
         localNames: this.#options.localNames(node.local_names),
+        wireguard: wireguard?.report(),
         ...(apiPort !== undefined && { apiPort }),
       },
       heartbeatS: reading.heartbeatS,

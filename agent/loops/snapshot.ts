@@ -98,7 +98,8 @@ export class SnapshotMaker {
     const waits = waitsOf(executor);
     const processUsers = await users.choose(reading.desired.assignments);
     const observed = await this.#packetFilter(machine, reading, busy, processUsers);
-    const packetFilter = observed && (await this.#withLocalCalls(observed, reading));
+    const ranges = await this.#context.ranges.observe(reading, full);
+    const packetFilter = observed && (await this.#withLocalCalls({ ...observed, ranges }, reading));
     const names = packetFilter && namesOf({ packetFilter, waits });
     this.#nameSidecars(machine, packetFilter, names);
     const rootsPem = reading.desired.table?.dashboard && (await this.#context.bundle.read());

@@ -23,6 +23,7 @@ import { LocalCalls } from '#agent/network/firewall/local-calls.ts';
 import { LocalPath } from '#agent/network/firewall/local-path.ts';
 import { LocalTargets } from '#agent/network/firewall/local-targets.ts';
 import { FilterObserver } from '#agent/network/firewall/observe.ts';
+import { NodeRanges } from '#agent/network/ranges.ts';
 import type { PassResult } from '#agent/core/part.ts';
 import { SecretCache } from '#agent/secrets/cache.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
@@ -75,6 +76,7 @@ export function createNamedParts(wiring: Wiring) {
   const context = createApplyContext(wiring);
   const events = createEvents(wiring);
   const identity = new AgentIdentity(common);
+  common.wireguard?.onChange(() => mark('wireguard'));
   const observer = new Observer({ ...common, onLate: () => mark('late') });
   const revocations = new Revocations({ ...common, onChange: () => mark('revoked') });
   const saved = createSavedState(wiring, context.identity, revocations);
@@ -185,6 +187,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
     localCalls: new LocalCalls(interfaces),
     localPath: new LocalPath({ ...interfaces, onChange: () => mark('packet-filter') }),
+    ranges: new NodeRanges(interfaces, config),
     users: new ServiceUsers({ config, files, path: paths.users, uid }),
     marks: new Marks(files, paths.marks, () => mark('orders')),
     images: new Map(),

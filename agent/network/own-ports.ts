@@ -34,7 +34,7 @@ export function ownPortsOf(
     'the controller': apis.flatMap((one) => [one, controllerHealth]),
     'the agent': [...(api.enabled ? [api.listen] : []), health.listen],
     'the sidecar': [mesh.health_listen],
-    WireGuard: wireguard ? [`:${wireguardPort}`] : [],
+    WireGuard: wireguard?.directRanges() ? [`:${wireguardPort}`] : [],
     Caddy: table && caddy.mode !== 'off' ? [caddy.admin, ...caddyAddressesOf(table, caddy)] : [],
   };
   const portsIn = (address: string): number[] => /:(\d+)\/?$/.exec(address)?.slice(1).map(Number) ?? [];

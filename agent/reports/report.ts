@@ -5,6 +5,7 @@
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';
 import { secretVersionsOf } from '#plan/apps/instances/secrets.ts';
+import { routedAddressOf } from '#plan/network/addresses/routed-containers.ts';
 import { hasMeshPorts } from '#plan/network/sidecars/sidecars.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
@@ -255,7 +256,9 @@ export class Reporter {
       return [];
     }
     const isReason = onlyReasonChanged(known.last.record, report);
-    const isStart = report.state === 'starting' && report.reason === undefined && !assignment.job && !isAsked;
+    // Other nodes refuse the container's calls until they know its address.
+    const isAwaited = snapshot.packetFilter?.ranges?.hasWireguard && report.container_address !== known.last.record?.container_address;
+    const isStart = report.state === 'starting' && report.reason === undefined && !assignment.job && !isAsked && !isAwaited;
     let heldUntilMs = nowMs;
     if (isReason) heldUntilMs = (known.reasonAtMs ?? Number.NEGATIVE_INFINITY) + reasonsEveryMs;
     else if (isStart) heldUntilMs = known.readAtMs + startsAfterMs;
@@ -292,6 +295,7 @@ export class Reporter {
       hasImageVolumes: unit.known && (unit.value?.imageVolumes ?? []).some((volume) => isImageVolume(volume, assignment)),
       secretVersions: secretVersionsOf(view.snapshot, work),
       copies: view.copies?.get(name),
+      routed: routedAddressOf(view.snapshot, work),
       writtenVolumes: view.written?.get(name),
       ...(memory.taskEnd && { taskEnd: memory.taskEnd }),
       ...(unit.known && unit.value && image?.includes('@sha256:') && { imageDigest: image }),

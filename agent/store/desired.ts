@@ -6,7 +6,7 @@ import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { appAddrOf, timingsOf } from '#model/nodes/defaults.ts';
-import type { Assignment, ClusterMeta, DriverName, Grant, IngressTable, Node } from '#model/core/generated.ts';
+import type { Assignment, ClusterMeta, ContainerRange, DriverName, Grant, IngressTable, Node } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { explain, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { withRunSpec } from '#model/apps/run-specs.ts';
@@ -247,7 +247,18 @@ export class DesiredStateReader {
     const routed = assignments.flatMap(({ mesh }) => mesh.streams ?? []).filter((route) => streamAccessOf(route).length > 0);
     const placed = [...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '');
     const grants = this.#grants(mirror, new Set([...placed, ...routed.map(({ service }) => service)]));
-    return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table: this.#table(mirror, conditions) };
+    const [table, ranges] = [this.#table(mirror, conditions), this.#ranges(mirror)];
+    return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table, ranges };
+  }
+
+  #ranges(mirror: Mirror): Map<string, ContainerRange | 'broken'> {
+    const prefix = prefixOf(this.#options.clusterId, 'container-range');
+    const ranges = new Map<string, ContainerRange | 'broken'>();
+    for (const kv of mirror.entries(prefix)) {
+      const parsed = this.#parse(kv);
+      ranges.set(kv.key.slice(prefix.length), parsed?.ok && parsed.kind === 'container-range' ? parsed.entry.record : 'broken');
+    }
+    return ranges;
   }
 
   #grants(mirror: Mirror, services: ReadonlySet<string>): DesiredRecords['grants'] {

@@ -59,6 +59,7 @@ import { addRolloutCommands } from '#cli/apps/rollout.ts';
 import { addCopyCommand } from '#cli/apps/cp/index.ts';
 import { addExecCommand, separateCommand } from '#cli/apps/exec.ts';
 import { addRunCommand } from '#cli/jobs/run.ts';
+import { addNetworkCommands } from '#cli/network/network.ts';
 import { addPeerCommands } from '#cli/network/peer.ts';
 import { addRebalanceCommand } from '#cli/moves/rebalance.ts';
 import { addScaleCommand } from '#cli/apps/scale.ts';
@@ -294,6 +295,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   // All arguments after `join` are for the agent, even if they look like global flags.
   const { args, become } = host;
   addNodeCommands(program, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
+  addNetworkCommands(program);
   addPeerCommands(program);
   addCredentialCommands(program, host.env);
   addAuditCommands(program);

@@ -116,6 +116,7 @@ export { canI, whoAmI } from '#ops/access/auth.ts';
 export { listAudit, verifyAudit } from '#ops/access/audit.ts';
 export { listCalls } from '#ops/network/calls.ts';
 export { explainPolicy } from '#ops/network/explain.ts';
+export { enableNetwork, waitConnected } from '#ops/network/wireguard.ts';
 export { suggestMissingPolicies } from '#ops/network/suggestions.ts';
 
 // Through agents

@@ -177,8 +177,8 @@ export interface ImageStore {
 
 /** The bridge networks of this node's services. */
 export interface NetworkStore {
-  /** The service's network, with a subnet from the pool. `hasIpv6`: its second one, which also has an IPv6 subnet. */
-  ensure(service: string, hasIpv6?: boolean): Promise<UnitNetwork>;
+  /** The service's network, with a subnet from `range`, else from the pool. `hasIpv6`: its second one, which also has an IPv6 subnet. */
+  ensure(service: string, hasIpv6?: boolean, range?: string): Promise<UnitNetwork>;
   /** A failure means unknown, never empty. */
   list(): Promise<UnitNetwork[]>;
   /** Leaves the networks of other nodes alone. */

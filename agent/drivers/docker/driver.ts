@@ -3,6 +3,7 @@ import { pathsOf } from '#agent/config/config.ts';
 import type { Driver, DriverContext } from '#agent/core/driver.ts';
 import { PullGuard } from '#agent/network/firewall/pull-guard.ts';
 import { Archives } from '#agent/volumes/archives.ts';
+import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { engineSocketOf } from '#model/nodes/container-engines.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
@@ -24,7 +25,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
   const engine = new DockerEngine({
     ...common,
     appAddr: '127.0.0.1',
-    networkPool: docker.network_pool,
+    networkPool: docker.network_pool ?? defaultNetworkPool,
     networkPrefix: docker.network_prefix,
     filesDirectory: pathsOf(config.data_dir).files,
     sharedFiles: [pathsOf(config.data_dir).resolvConf, ...harmlessFiles],

@@ -1,6 +1,6 @@
 // Manages the bridge of each service on this node.
-// Guarantees: one network per service, cluster and node, and a second one for containers with IPv6. Their subnets are in the pool and
-// overlapped no subnet of this host or engine at their creation. Only networks with this node's labels are removed.
+// Guarantees: one network per service, cluster and node, and a second one for containers with IPv6. Their subnets are in the node's
+// range or in the pool, and overlapped no subnet of this host or engine at their creation. Only networks with this node's labels are removed.
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/core/errors.ts';
 import { hostSubnets, interfaceNames, isOwnAddress } from '#platform/net/host-subnets.ts';
@@ -8,8 +8,8 @@ import type { NetworkStore, UnitNetwork } from '#platform/ports.ts';
 import { restoreDockerChains } from '#platform/system/local-calls.ts';
 import { engineError, failedTo, messageOf, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
-import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/core/subnet.ts';
-import { freeSubnets, ipv6SubnetOf, parsePool } from './subnets.ts';
+import { gatewayOf, parseSubnet, type Subnet, subnetText } from '#plan/core/subnet.ts';
+import { ipv6SubnetOf, parsePool, subnetsForBridge } from './subnets.ts';
 
 export interface NetworkOptions {
   clusterId: string;
@@ -67,12 +67,12 @@ export class DockerNetworks implements NetworkStore {
   }
 
   /** Returns the network of a service, and creates it if it is missing. Concurrent calls return the same one. */
-  ensure(service: string, hasIpv6 = false): Promise<UnitNetwork> {
+  ensure(service: string, hasIpv6 = false, range?: string): Promise<UnitNetwork> {
     const { clusterId, nodeId } = this.#options;
     const name = networkName(clusterId, nodeId, hasIpv6 ? `${service}_ipv6` : service);
     const running = this.#making.get(name);
     if (running) return running;
-    const made = this.#ensure(name, service, hasIpv6).finally(() => this.#making.delete(name));
+    const made = this.#ensure(name, service, hasIpv6, range).finally(() => this.#making.delete(name));
     this.#making.set(name, made);
     return made;
   }
@@ -122,7 +122,7 @@ export class DockerNetworks implements NetworkStore {
     return found && this.#described(found, await interfaceNames());
   }
 
-  async #ensure(name: string, service: string, hasIpv6: boolean): Promise<UnitNetwork> {
+  async #ensure(name: string, service: string, hasIpv6: boolean, range: string | undefined): Promise<UnitNetwork> {
     const { networkPrefix } = this.#options;
     const existing = await this.#existing(name);
     if (existing) return existing;
@@ -132,10 +132,8 @@ export class DockerNetworks implements NetworkStore {
     } catch (error) {
       throw engineError(error, 'list the networks');
     }
-    // Ignore routes that cover the whole pool, such as 10.0.0.0/8 of a VPN: no subnet would be left, and they do not use these addresses.
-    const taken = used.filter((subnet) => subnet.prefix > this.#pool.prefix || !overlaps(subnet, this.#pool));
     let tried = 0;
-    for (const subnet of freeSubnets(this.#pool, networkPrefix, taken, name)) {
+    for (const subnet of subnetsForBridge({ range, pool: this.#pool, prefix: networkPrefix }, used, name)) {
       // Containers among the virtual addresses of services would be unreachable.
       if (await isOwnAddress(gatewayOf(subnet))) continue;
       if (tried++ === attempts) break;

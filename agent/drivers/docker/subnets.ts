@@ -1,7 +1,7 @@
-// Selects subnets for the bridges of services from the configured pool. Pure.
+// Selects subnets for the bridges of services from the node's range, or from the pool. Pure.
 import { createHash } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
-import { overlaps, parseSubnet, addressCountOf, type Subnet } from '#plan/core/subnet.ts';
+import { overlaps, parseSubnet, addressCountOf, reservesAddresses, type Subnet } from '#plan/core/subnet.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 
 /** Checks the pool and the prefix of its subnets. */
@@ -33,6 +33,20 @@ export function* freeSubnets(pool: Subnet, prefix: number, used: readonly Subnet
     const candidate = { base: pool.base + ((start + step) % count) * addressCountOf(prefix), prefix };
     if (!used.some((other) => overlaps(candidate, other))) yield candidate;
   }
+}
+
+/** Returns the free subnets for a new bridge: first those of the node's range, then those of the pool. */
+export function* subnetsForBridge(
+  { pool, prefix, range }: { range: string | undefined; pool: Subnet; prefix: number },
+  used: readonly Subnet[],
+  seed: string,
+): Generator<Subnet> {
+  const own = parseSubnet(range ?? '');
+  // A route that covers the whole range counts: the controller has chosen the range without knowing this machine's networks.
+  if (own && own.prefix <= prefix) yield* freeSubnets(own, prefix, used.filter(reservesAddresses), seed);
+  // Ignore routes that cover the whole pool, such as 10.0.0.0/8 of a VPN: no subnet would be left, and they do not use these addresses.
+  const taken = used.filter((subnet) => subnet.prefix > pool.prefix || !overlaps(subnet, pool));
+  yield* freeSubnets(pool, prefix, taken, seed);
 }
 
 /** Derives a subnet of unique local addresses (RFC 4193). All 56 free bits depend on `seed`, so in practice two seeds never share one. */

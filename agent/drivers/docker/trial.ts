@@ -8,6 +8,11 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { engineSocketOf } from '#model/nodes/container-engines.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { parseJsonObject } from '#model/core/json.ts';
+import { defaultNetworkPool } from '#model/network/defaults.ts';
+import { isInRange } from '#model/network/wireguard.ts';
+import type { DesiredState } from '#plan/apps/instances/remembered.ts';
+import { ownRangeOf } from '#plan/network/addresses/routed-containers.ts';
 import { trialHost, trialMs, trialService } from '#model/network/trial.ts';
 import { containerName } from '#model/apps/unit-names.ts';
 import type { Trial } from '#plan/explain/doctor/facts.ts';
@@ -72,6 +77,12 @@ export async function tryNetwork(config: AgentConfig, signal: AbortSignal): Prom
   }
 }
 
+/** Returns the range in which the agent creates bridges: a firewall may treat the pool differently. */
+async function savedRange({ data_dir: dataDir, docker, node }: AgentConfig): Promise<string | undefined> {
+  const saved = parseJsonObject((await diskFiles.read(pathsOf(dataDir).desired)) ?? '')?.['desired'] as DesiredState | undefined;
+  return ownRangeOf(saved?.ranges, node.node_id, docker.network_pool);
+}
+
 class NetworkTrial {
   readonly #config: AgentConfig;
   readonly #signal: AbortSignal;
@@ -85,16 +96,17 @@ class NetworkTrial {
     this.#signal = signal;
     const socket = engineSocketOf(docker);
     this.#docker = dockerClient({ ...socket, timeout: patienceMs });
-    const pool = { networkPool: docker.network_pool, networkPrefix: docker.network_prefix };
+    const pool = { networkPool: docker.network_pool ?? defaultNetworkPool, networkPrefix: docker.network_prefix };
     this.#networks = new DockerNetworks(this.#docker, { clusterId: cluster.cluster_id, nodeId: node.node_id, ...pool, ...socket });
   }
 
   async run(): Promise<Trial> {
     const nowMs = systemClock.now();
     const networks: UnitNetwork[] = [];
+    const range = await savedRange(this.#config);
     try {
       for (const role of ['app', 'caller'] as const) {
-        const network = await this.#networks.ensure(trialService(role, nowMs));
+        const network = await this.#networks.ensure(trialService(role, nowMs), false, range);
         this.#removals.push(() => this.#networks.remove(network.name));
         networks.push(network);
       }
@@ -103,14 +115,14 @@ class NetworkTrial {
       if (code === 'engine_failed' || thrown instanceof ApiMismatch) return { refusal: message, advice: next };
       throw thrown;
     }
-    return this.#send(...(networks as [UnitNetwork, UnitNetwork]));
+    return this.#send(...(networks as [UnitNetwork, UnitNetwork]), range);
   }
 
   async remove(): Promise<void> {
     for (const remove of this.#removals.toReversed()) await remove().catch(() => undefined);
   }
 
-  async #send(ofApp: UnitNetwork, ofCaller: UnitNetwork): Promise<Trial> {
+  async #send(ofApp: UnitNetwork, ofCaller: UnitNetwork, range: string | undefined): Promise<Trial> {
     const { data_dir: dataDir, mesh } = this.#config;
     const [image, outside] = await Promise.all([this.#emptyImage(), reachableHosts(this.#config)]);
     // Its labels make the agent look at the networks now.
@@ -133,7 +145,7 @@ class NetworkTrial {
     const bit = (at: number): boolean => (code & (1 << at)) !== 0;
     return {
       hasBridge: ofApp.bridge !== undefined,
-      pool: this.#config.docker.network_pool,
+      pool: range !== undefined && isInRange(range, ofCaller.gateway) ? range : (this.#config.docker.network_pool ?? defaultNetworkPool),
       app: { byRoot, byUser, byService: bit(0) },
       ...(hasSidecar && { names: { resolves: bit(1), calls: bit(2) } }),
       outside: { hosts: outside.map((one) => `${one.host}:${one.port}`), isReached: bit(3) },

@@ -1,4 +1,4 @@
-// Keeps the rules of ufw that admit the cluster's nodes and the operators' networks. src/plan/install/ufw.ts decides.
+// Keeps the rules of ufw that admit the cluster's nodes, this node's containers and the operators' networks. src/plan/install/ufw.ts decides.
 // Guarantees: does nothing while ufw is off. The rules stay while the agent is stopped, and through a reboot. Starts `ufw` only after a
 // change of its files or of the records, or to retry.
 import { existsSync } from 'node:fs';
@@ -12,6 +12,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { planUfw, type UfwFacts } from '#plan/install/ufw.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
+import { ownRangeOf } from '#plan/network/addresses/routed-containers.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { runUfw } from '#platform/system/ufw.ts';
 import { repeat } from '#platform/time/periodic.ts';
@@ -27,6 +28,7 @@ export class Ufw implements Part {
   #timer: { cancel(): void } | undefined;
   #mirror: Mirror | undefined;
   #isTrusted = false;
+  #range: string | undefined;
   #isClosed = false;
   /** The facts and the files at the start of the last update, and when to repeat it if it has failed. */
   #last: { input: string; retryAtMs: number } | undefined;
@@ -43,7 +45,11 @@ export class Ufw implements Part {
   }
 
   follow({ reading }: PassResult): void {
+    const { docker, node } = this.#options.config;
     this.#isTrusted = reading.trustLevel === 'trusted';
+    const before = this.#range;
+    this.#range = ownRangeOf(reading.desired.ranges, node.node_id, docker.network_pool);
+    if (this.#range !== before) void this.#turn();
   }
 
   conditions(): ConditionView[] {
@@ -121,6 +127,7 @@ export class Ufw implements Part {
       apiPort,
       hasStore: (['photoncloud-chainfire', 'photoncloud-etcd'] as const).some((program) => existsSync(unitPrograms[program].settings)),
       isTrusted: this.#isTrusted,
+      range: this.#range,
     };
   }
 }

@@ -8,7 +8,7 @@ import { registryHostOf } from '#plan/images/reference.ts';
 import type { PublishedPort } from '#plan/core/unit.ts';
 import { networkName } from '#agent/drivers/docker/container-spec.ts';
 import { inUse, notOwn } from '#agent/drivers/docker/volumes.ts';
-import { freeSubnets, ipv6SubnetOf, parsePool } from '#agent/drivers/docker/subnets.ts';
+import { ipv6SubnetOf, parsePool, subnetsForBridge } from '#agent/drivers/docker/subnets.ts';
 import { gatewayOf, parseSubnet, addressCountOf, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
@@ -115,7 +115,7 @@ export class SimulatedDocker {
       output: (id) => pass('output', () => ({ text: this.#mine(id, identity)?.output ?? '', cut: false })),
       remove: (id) => pass('remove', () => this.#remove(this.#mine(id, identity))),
       networks: {
-        ensure: (service, hasIpv6) => pass('ensureNetwork', () => this.#ensureNetwork(service, identity, hasIpv6)),
+        ensure: (service, hasIpv6, range) => pass('ensureNetwork', () => this.#ensureNetwork(service, identity, hasIpv6, range)),
         list: () => pass('networks', () => this.#networksOf(identity)),
         remove: (name) => pass('removeNetwork', () => this.#removeNetwork(name, identity)),
       },
@@ -374,14 +374,14 @@ export class SimulatedDocker {
     return this.volumes.delete(name);
   }
 
-  #ensureNetwork(service: string, identity: Identity, hasIpv6 = false): UnitNetwork {
+  #ensureNetwork(service: string, identity: Identity, hasIpv6 = false, range?: string): UnitNetwork {
     const name = networkName(identity.clusterId, identity.nodeId, hasIpv6 ? `${service}_ipv6` : service);
     const existing = this.#networks.get(name);
     if (existing) return described(existing);
     const used = [...this.#networks.values()]
       .map((network) => parseSubnet(network.subnet))
       .filter((subnet): subnet is Subnet => subnet !== undefined);
-    const { value: subnet } = freeSubnets(parsePool(this.#pool, this.#prefix), this.#prefix, used, name).next() as { value?: Subnet };
+    const [subnet] = subnetsForBridge({ range, pool: parsePool(this.#pool, this.#prefix), prefix: this.#prefix }, used, name);
     if (!subnet) throw new PhotonError('engine_failed', `no free subnet of /${this.#prefix} is left for service ${service}`);
     const bridge = `br-${createHash('sha256').update(name).digest('hex').slice(0, 12)}`;
     const ipv6 = hasIpv6 ? { ipv6: ipv6SubnetOf(name) } : {};

@@ -385,6 +385,7 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   'order-report': { NODE: 'node_id', ORDER: 'order_id', STATE: (r) => r.status.state },
   'tls-report': { NODE: 'node_id', HOSTS: (r) => r.hosts.map(({ host }) => host).join(',') },
   peer: { ADDRESS: 'address', TYPE: 'type', NAME: 'name', ENDPOINT: 'endpoint', VIA: 'via', PUBLIC_KEY: { wide: 'public_key' } },
+  'container-range': { RANGE: 'range', NODE: 'node_id' },
   'service-address': { ADDRESS: 'address', SERVICE: (r) => calledName(r), STACK: { wide: 'stack' }, RELEASED: since('released_at') },
   grant,
   quota: {

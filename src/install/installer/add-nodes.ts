@@ -3,6 +3,7 @@
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { anyMeshOf } from '#model/network/wireguard.ts';
 import { findJoinTarget, type NewNodeOptions, refuseIgnoredOptions } from '#ops/certificates/join-target.ts';
 import { createToken, revokeToken } from '#ops/nodes/tokens.ts';
 import { readMeta } from '#ops/network/meta.ts';
@@ -87,7 +88,7 @@ async function examine(
 ): Promise<Target> {
   const output = await shell.run(describeScript);
   const meta = await readMeta(context);
-  const isInMesh = meta.network === 'wireguard';
+  const isInMesh = anyMeshOf(meta) !== undefined;
   try {
     const machine = readRemote(output, { isIngress: isIngress(options), isInMesh, nowMs: context.clock.now() });
     const release = [...given, own].find((one) => one?.arch === machine.arch);

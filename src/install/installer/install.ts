@@ -212,7 +212,7 @@ async function keptCluster(
   const actual = place ? 'wireguard' : 'direct';
   if ((network ?? actual) !== actual || (wireguardRange ?? place?.range) !== place?.range)
     throw new PhotonError('invalid_argument', `the network of the cluster ${clusterId} is ${actual}, and cannot change`, {
-      next: 'Omit --network and --wireguard-range, or install a new cluster',
+      next: `Omit --network and --wireguard-range, or install a new cluster${place ? '' : '. To connect only the containers by WireGuard: photoncloud-ctl network enable'}`,
     });
   const mesh = await meshAt(place);
   return { clusterId, endpoints, ip, mesh: mesh && { ...mesh, isUp: mesh.isUp && saved !== undefined } };

@@ -23,9 +23,10 @@ async function ownPaths(): Promise<AgentPaths> {
   return (await agentPaths()) ?? pathsOf(defaultDataDir);
 }
 
-/** Reads this machine's mesh; undefined if it is in none. Throws `invalid_config`. */
+/** Reads the mesh in which this machine has its address; undefined if it is in none. Throws `invalid_config`. */
 export async function readOwnMesh(): Promise<WireguardState | undefined> {
-  return readWireguardState(diskFiles, await ownPaths());
+  const state = await readWireguardState(diskFiles, await ownPaths());
+  return state?.isForContainers ? undefined : state;
 }
 
 /** Returns this machine's place in its mesh; undefined if it is in none. Throws `invalid_config`. */

@@ -7,6 +7,7 @@ export interface RecordByKind {
   history: t.StoreHistory;
   node: t.Node;
   peer: t.Peer;
+  'container-range': t.ContainerRange;
   liveness: t.Liveness;
   service: t.Service;
   grant: t.Grant;
@@ -79,6 +80,7 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   history: { title: 'StoreHistory', schema: 'store-history', path: 'history', aliases: ['storehistory'] },
   node: { title: 'Node', path: 'nodes/{node_id}', aliases: ['nodes'], operator: true },
   peer: { title: 'Peer', path: 'peers/{address}', aliases: ['peers'], operator: true },
+  'container-range': { title: 'ContainerRange', path: 'ranges/{address}', aliases: ['ranges'] },
   liveness: { title: 'Liveness', path: 'liveness/{node_id}' },
   service: { title: 'Service', path: 'services/{name}', aliases: ['services', 'svc', 'job', 'jobs'], operator: true },
   grant: { title: 'Grant', path: 'grants/{service}', aliases: ['grants'], operator: true },

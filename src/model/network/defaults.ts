@@ -29,5 +29,5 @@ export function meshModeOf({ mesh_mode: mode, run }: Pick<t.Service, 'mesh_mode'
   return mode ?? (run && abilitiesOf(run).isModule ? 'none' : 'agent');
 }
 
-/** `docker.network_pool` of an agent without this setting. */
+/** For the bridges that find no room in the range of their node, unless `docker.network_pool` is set. */
 export const defaultNetworkPool = '10.210.0.0/16';

@@ -135,6 +135,17 @@ export const networkReasons = {
     ({ problem }) => `the agent can't keep its WireGuard interface up to date: ${problem}`,
     'check on the machine that wireguard-tools and nftables are installed, and that its agent runs as root',
   ),
+  outside_range: row(
+    { services: 'texts', range: 'text?' },
+    ({ range, services }) =>
+      `the containers of ${listed(services)} are not routed to other nodes: ${range === undefined ? 'the node uses no range' : `their bridges are outside the node's range, ${range}`}`,
+    "remove docker.network_pool from the agent's configuration, or give the cluster a free and larger container_range. A bridge moves once its service has left the node; see docs/sites.md#ranges-of-containers",
+  ),
+  range_in_use: row(
+    { nodes: 'texts' },
+    ({ nodes }) => `the containers on ${listed(nodes)} are not routed from this node: a network of its machine overlaps their range`,
+    'change that network, or set another container_range with: photoncloud-ctl edit cluster',
+  ),
   docker_flushed: fact(
     {},
     () =>

@@ -1,10 +1,11 @@
 // Rules for the ports and upstreams of a service, for policies, and for the networks of the cluster.
 import { extraPortsOf } from './ports.ts';
 import { addressKindOf, calledName, isLoopback, normalizedIp } from '#model/core/address.ts';
-import type { ClusterMeta, MTLSPolicy, Run, Service } from '#model/core/generated.ts';
+import type { ClusterMeta, ContainerRange, MTLSPolicy, Run, Service } from '#model/core/generated.ts';
 import { type Refuse, refuseDuplicates, show } from '#model/core/problem.ts';
+import { nodeRangePrefix, nodeRangeSize, rangeStartOf } from './container-range.ts';
 import { parseServiceRange, serviceRangeOf } from './service-range.ts';
-import { wireguardRangeOf } from './wireguard.ts';
+import { anyMeshOf } from './wireguard.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
 export const reservedService = 'ingress';
@@ -87,9 +88,20 @@ export function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
     const range = meta[field];
     if (range !== undefined && !parseServiceRange(range)) refuse(`$.${field}`, range, 'network', `${form}; found ${show(range)}`);
   }
-  const [services, mesh] = [serviceRangeOf(meta), parseServiceRange(wireguardRangeOf(meta) ?? '')];
+  const { container_range: containers } = meta;
+  if (containers !== undefined && (parseServiceRange(containers)?.size ?? 0) < nodeRangeSize) {
+    const message = `must be an IPv4 network with a prefix of 8 to ${nodeRangePrefix} bits, such as 10.208.0.0/12; found ${show(containers)}`;
+    refuse('$.container_range', containers, 'network', message);
+  }
+  const [services, mesh] = [serviceRangeOf(meta), parseServiceRange(anyMeshOf(meta) ?? '')];
   if (mesh && mesh.first < services.first + services.size && services.first < mesh.first + mesh.size)
-    refuse('$.service_range', meta.service_range, 'network', `must not overlap the WireGuard mesh, ${wireguardRangeOf(meta)}`);
+    refuse('$.service_range', meta.service_range, 'network', `must not overlap the WireGuard mesh, ${anyMeshOf(meta)}`);
+}
+
+/** Checks that a range has the size of all others, and begins at its key. So no two ranges overlap. */
+export function checkContainerRange({ address, range }: ContainerRange, refuse: Refuse): void {
+  if (address !== rangeStartOf(address) || range !== `${address}/${nodeRangePrefix}`)
+    refuse('$.range', range, 'network', `must be a network of ${nodeRangePrefix} bits that begins at ${address}; found ${show(range)}`);
 }
 
 /** Checks that a policy has `mode` with `mtls_required`, or `access`, or all three. */

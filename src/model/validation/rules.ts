@@ -4,7 +4,7 @@ import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import { checkHealth, checkManagedOnly, checkUpdate } from '#model/apps/rules.ts';
 import { checkAssignment, checkRun, checkRunSpec } from '#model/apps/run-rules.ts';
 import { checkBackup } from '#model/backups/rules.ts';
-import type { Assignment, ClusterMeta, Grant, IngressTable, MTLSPolicy, Node, RunSpec, Service } from '#model/core/generated.ts';
+import type { Assignment, ClusterMeta, ContainerRange, Grant, IngressTable, MTLSPolicy, Node, RunSpec, Service } from '#model/core/generated.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import { type Problem, type Refuse, show } from '#model/core/problem.ts';
 import { checkRouteOptions } from '#model/ingress/route-option-rules.ts';
@@ -13,6 +13,7 @@ import { checkStreams } from '#model/ingress/stream-rules.ts';
 import { checkJob } from '#model/jobs/rules.ts';
 import {
   checkCluster,
+  checkContainerRange,
   checkExtraPorts,
   checkPolicy,
   checkPortless,
@@ -38,6 +39,7 @@ export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
   else if (kind === 'run-spec') checkRunSpec(record as RunSpec, refuse);
   else if (kind === 'ingress') checkIngress(record as IngressTable, refuse);
   else if (kind === 'cluster') checkCluster(record as ClusterMeta, refuse);
+  else if (kind === 'container-range') checkContainerRange(record as ContainerRange, refuse);
   else if (kind === 'policy') checkPolicy(record as MTLSPolicy, refuse);
   if (kind === 'service' || kind === 'cluster') checkBackup(record as Service | ClusterMeta, refuse);
   return problems;

@@ -81,7 +81,7 @@ async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[]
     });
   }
   if (found.ok && found.kind === 'peer' && found.entry.record.type === 'node') {
-    throw new PhotonError('unsupported', 'without this record, the node reaches no store, and must join again', {
+    throw new PhotonError('unsupported', 'without this record, the node is cut off from the WireGuard mesh, and may have to join again', {
       where: nameOf(kind, ids),
       next: `To remove the node from the cluster: photoncloud-ctl node leave ${found.entry.record.name}`,
     });

@@ -71,6 +71,7 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
             read(prefixOf(clusterId, 'client-certificate')),
             read(prefixOf(clusterId, 'controller')),
             read(prefixOf(clusterId, 'peer')),
+            read(prefixOf(clusterId, 'container-range')),
             read(prefixOf(clusterId, 'grant')),
             read(prefixOf(clusterId, 'policy')),
             read(prefixOf(clusterId, 'service-address')),

@@ -135,6 +135,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   credential: { toWrite: 'none' },
   oidc: { toRead: 'operator', toWrite: 'admin' },
   peer: ofCluster,
+  'container-range': ofCluster,
   reboot: ofCluster,
   'node-report': ofCluster,
   'order-report': ofCluster,

@@ -29,6 +29,8 @@ const observedFields = [
   'restarts',
   'image_digest',
   'container_id',
+  'container_address',
+  'container_port',
   'listening_ports',
   'exit_code',
   'ended_at',

@@ -34,3 +34,12 @@ export function subnetText(subnet: Subnet): string {
 export function gatewayOf(subnet: Subnet): string {
   return addressOfNumber(subnet.base + 1);
 }
+
+/** Checks whether a route keeps others from its addresses. A VPN routes everything with two of prefix 1, as a default route does. */
+export const reservesAddresses = ({ prefix }: Subnet): boolean => prefix >= 8;
+
+/** Returns the first network of the machine that shares addresses with a range. */
+export function networkIn(range: string, networks: readonly Subnet[]): Subnet | undefined {
+  const subnet = parseSubnet(range);
+  return subnet && networks.find((network) => reservesAddresses(network) && overlaps(network, subnet));
+}

@@ -2,10 +2,10 @@
 // Guarantees: never creates a cluster over the files of another one, and never replaces a file with settings.
 import { installPaths, installPorts, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
 import type { Trouble } from '#plan/core/finding.ts';
-import { subnetText } from '#plan/core/subnet.ts';
+import { networkIn, subnetText } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { describeMachineChange, failure, type MachineChange, type Planned, planMachine } from './machine-checks.ts';
-import { freeRange, networkIn, serviceRanges } from './ranges.ts';
+import { freeRange, serviceRanges } from './ranges.ts';
 import { type MeshPlace, type WireguardFacts, wireguardTroubles } from './wireguard.ts';
 import { endpointAt } from '#model/network/wireguard.ts';
 

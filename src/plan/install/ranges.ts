@@ -1,19 +1,12 @@
 // Chooses address ranges that the networks of a machine do not use.
 import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { defaultServiceRange } from '#model/network/service-range.ts';
-import { overlaps, parseSubnet, type Subnet } from '#plan/core/subnet.ts';
+import { networkIn, type Subnet } from '#plan/core/subnet.ts';
 
 /** For containers, best first. Each is in another block, as a site may route a whole one. */
 export const networkPools = [defaultNetworkPool, '172.30.0.0/16', '198.18.0.0/16'] as const;
 /** The same for virtual addresses. */
 export const serviceRanges = [defaultServiceRange, '172.29.0.0/16', '198.19.0.0/16'] as const;
-
-/** Returns the first network of the machine that shares addresses with a range. */
-export function networkIn(range: string, networks: readonly Subnet[]): Subnet | undefined {
-  const subnet = parseSubnet(range);
-  // A VPN routes everything with two networks of prefix 1, which reserve no more than a default route.
-  return subnet && networks.find((network) => network.prefix >= 8 && overlaps(network, subnet));
-}
 
 /** Returns the first of these ranges that is free; undefined if none is. */
 export function freeRange(ranges: readonly string[], networks: readonly Subnet[]): string | undefined {

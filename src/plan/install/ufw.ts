@@ -5,7 +5,7 @@ import { addressKindOf, normalizedIp } from '#model/core/address.ts';
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import type { ClusterMeta, Controller, Node } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
-import { wireguardRangeOf } from '#model/network/wireguard.ts';
+import { containerMeshOf, wireguardPort, wireguardRangeOf } from '#model/network/wireguard.ts';
 import { parseSubnet, subnetText } from '#plan/core/subnet.ts';
 
 /** Marks our rules in ufw. */
@@ -23,7 +23,7 @@ export function sourceAddressesOf({ ip, joined_from: caller = ip, source_ip: sou
 
 /** What a node knows of the machines that connect to it. */
 export interface UfwFacts {
-  meta: Pick<ClusterMeta, 'network' | 'operator_networks' | 'wireguard_range'>;
+  meta: Pick<ClusterMeta, 'container_network' | 'network' | 'operator_networks' | 'wireguard_range'>;
   node: Pick<Node, 'port_range'>;
   controllers: readonly Pick<Controller, 'api' | 'endpoints' | 'node_addresses'>[];
   /** Absent if the agent serves no API. */
@@ -31,6 +31,8 @@ export interface UfwFacts {
   /** Whether this machine runs the store, or a member of it. */
   hasStore: boolean;
   isTrusted: boolean;
+  /** The range of this node's containers, which call the sidecar. */
+  range?: string | undefined;
 }
 
 /** Returns the arguments of each call of `ufw`, in order. `added`: the output of `ufw show added`. */
@@ -46,7 +48,7 @@ export function planUfw(facts: UfwFacts, added: string): string[][] {
   ];
 }
 
-/** Checks whether a rule is for a port that only some sources may reach. The other rules are those of `install`. */
+/** Checks whether a rule is for a port that only some sources may reach. The other rules stay until `uninstall`. */
 function namesClosedPort(rule: string): boolean {
   const { from, to } = portRangeOf({});
   const closed = [installPorts.store, installPorts.storePeers, installPorts.agent, `${from}:${to}`];
@@ -54,7 +56,7 @@ function namesClosedPort(rule: string): boolean {
 }
 
 /** Returns the desired rules as `ufw show added` prints them. Those for controllers come first: each rule takes ufw a moment. */
-function desiredRules({ apiPort, controllers, hasStore, meta, node }: UfwFacts): string[] {
+function desiredRules({ apiPort, controllers, hasStore, meta, node, range }: UfwFacts): string[] {
   const { from, to } = portRangeOf(node);
   const ports = [...(hasStore ? [installPorts.store] : []), ...(apiPort ? [apiPort] : []), from === to ? from : `${from}:${to}`];
   const rule = (source: string, open: readonly (number | string)[]): string =>
@@ -71,6 +73,8 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node }: UfwFacts):
     ...new Set([
       ...nodes.map((source) => rule(source, hasStore ? [...ports, installPorts.storePeers] : ports)),
       ...networks.map((source) => rule(source, ports)),
+      ...(range === undefined ? [] : [`allow from ${range}`]),
+      ...(containerMeshOf(meta) === undefined ? [] : [`allow ${wireguardPort}/udp`]),
     ]),
   ];
 }

@@ -2,10 +2,9 @@
 import { installPorts } from '#model/install/installation.ts';
 import { wireguardPort } from '#model/network/wireguard.ts';
 import type { Trouble } from '#plan/core/finding.ts';
-import { type Subnet, subnetText } from '#plan/core/subnet.ts';
+import { networkIn, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import { otherPeersOf, type WireguardState } from '#plan/network/wireguard/peers.ts';
 import { failure, warning } from './machine-checks.ts';
-import { networkIn } from './ranges.ts';
 
 export interface WireguardFacts {
   /** A package that the machine lacks. */
@@ -35,7 +34,7 @@ export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subn
     used !== undefined &&
       failure(
         `the WireGuard range ${range} overlaps the network ${subnetText(used)} of this machine`,
-        'change that network, or install the cluster with another --wireguard-range',
+        'change that network, or choose another --wireguard-range for the cluster',
       ),
   ];
   return troubles.filter((trouble) => trouble !== false);

@@ -2,6 +2,7 @@
 // Guarantees: the address is a unicast address that no other party of the cluster has, and a connection has shown the node there. An
 // address that is not verified yet keeps no other node from getting it.
 import { addressKindOf, isLoopback, normalizedIp, numberOfAddress } from '#model/core/address.ts';
+import { rangeStartOf } from '#model/network/container-range.ts';
 import { defaultNetworkPool } from '#model/network/defaults.ts';
 import type { Node, NodeReport } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -65,7 +66,7 @@ function whyAddressIsRefused(
   const ofNodes = verified.flatMap(({ record }) => normalizedIp(record.ip) ?? []);
   if (ofNodes.includes(address)) return 'other_node';
   const ofStore = addressesIn(facts.storeEndpoints);
-  if (isInContainerRange(address, [...ofNodes, ...ofStore])) return 'container_range';
+  if (tables.ranges.has(rangeStartOf(address)) || isInContainerRange(address, [...ofNodes, ...ofStore])) return 'container_range';
   // The machine of a controller or of the store may join as a node too.
   if (caller === address || isLoopback(caller ?? '')) return undefined;
   const apis = [...tables.controllers.values()].flatMap(({ record }) => record.api);

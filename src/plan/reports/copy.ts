@@ -18,7 +18,7 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
   const seen = observedPart(report);
   const isBack = stage[seen.state] < stage[record.state];
   if (record.state === 'gone' || (isBack && record.state !== 'unhealthy')) return record;
-  const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
+  const { reason: _reason, reason_code: _code, reason_details: _details, container_address: _address, container_port: _port, ...rest } = record;
   // The controller marked it as unhealthy before it was ever ready.
   const next = { ...rest, ...seen, ...withListeningPorts(record, seen.listening_ports), ...(isBack && { state: record.state }) };
   return sameJson(next, record) ? record : next;
@@ -56,6 +56,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ingress_revision: _revision,
     streams: _streams,
     local_names: _names,
+    wireguard: _wireguard,
     trusted_cas: _cas,
     conditions: existing = [],
     ...rest
@@ -87,6 +88,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(caddy && { caddy: { listen: caddy.listen, features: caddy.features } }),
     ...(report.streams && { streams: report.streams }),
     ...(report.local_names && { local_names: report.local_names }),
+    ...(report.wireguard && { wireguard: { public_key: report.wireguard.public_key, connected: report.wireguard.connected } }),
     ...(trusted_cas && { trusted_cas }),
     ...(merged.length > 0 && { conditions: merged }),
   };

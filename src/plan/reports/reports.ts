@@ -2,11 +2,12 @@
 // Guarantees: no report of a node changes a record of another node, or of an instance that is not assigned to the node. Reports count only
 // while the agent has a lease, and after it has confirmed them in its current session. Unchanged records are not written.
 import type { Entry } from '#model/store/entry.ts';
-import type { Node, NodeReport, ServiceInstance, VolumeOrder } from '#model/core/generated.ts';
+import type { InstanceReport, Node, NodeReport, ServiceInstance, VolumeOrder } from '#model/core/generated.ts';
 import { reportedDataWrites } from '#plan/volumes/placement.ts';
 import { withVolumes } from '#plan/volumes/unrecorded.ts';
 import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { rangeStartOf } from '#model/network/container-range.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { awaitsDecision } from '#plan/apps/services/registrations.ts';
@@ -82,10 +83,19 @@ function copyInstance(
   if (record.state === 'gone' || awaitsDecision(record, assignment.record)) return [];
   // The report may be much older than the last heartbeat, as it is only written after changes.
   const heartbeat = timeOf(report.reported_at) > timeOf(node.last_heartbeat) ? report.reported_at : node.last_heartbeat;
-  const next = withHeartbeat(record, withInstanceReport(record, report), heartbeat);
+  const next = withHeartbeat(record, withInstanceReport(record, withOwnAddress(tables, record, report)), heartbeat);
   if (next === record) return [];
   const copy = copied(key, next, modRevision);
   return [{ ...copy, writes: [...copy.writes, ...reportedDataWrites(tables, { assignment, before: entry, after: next }, nowMs)] }];
+}
+
+/** Removes a container's address from a report unless it lies in the range of the node: other nodes would send their calls there. */
+function withOwnAddress({ clusterId, invalid, ranges }: ClusterTables, record: ServiceInstance, report: InstanceReport): InstanceReport {
+  const { container_address: address, container_port: _port, ...rest } = report;
+  if (address === undefined) return rest;
+  const start = rangeStartOf(address);
+  const isUnknown = address === record.container_address && invalid.has(keyOf(clusterId, 'container-range', start));
+  return isUnknown || ranges.get(start)?.record.node_id === record.node_id ? report : rest;
 }
 
 /** Copies reports into their orders, except one about another step, or after the end of the step: the planner may have acted on that. */

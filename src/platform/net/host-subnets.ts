@@ -5,10 +5,11 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { parseSubnet, type Subnet } from '#plan/core/subnet.ts';
 
-/** Subnets that the host has routes to or addresses in. */
-export async function hostSubnets(): Promise<Subnet[]> {
+/** Subnets that the host has routes to or addresses in, except on one interface. */
+export async function hostSubnets(except?: string): Promise<Subnet[]> {
   const found: Subnet[] = [];
-  for (const addresses of Object.values(networkInterfaces())) {
+  for (const [name, addresses] of Object.entries(networkInterfaces())) {
+    if (name === except) continue;
     for (const address of addresses ?? []) {
       const subnet = address.family === 'IPv4' && address.cidr ? parseSubnet(address.cidr) : undefined;
       if (subnet) found.push(subnet);
@@ -16,8 +17,8 @@ export async function hostSubnets(): Promise<Subnet[]> {
   }
   const routes = await readFile('/proc/net/route', 'utf8').catch(() => '');
   for (const line of routes.split('\n').slice(1)) {
-    const [, destination, , , , , , mask] = line.split('\t');
-    if (!destination || !mask) continue;
+    const [name, destination, , , , , , mask] = line.split('\t');
+    if (!destination || !mask || name === except) continue;
     const prefix = littleEndian(mask).toString(2).replaceAll('0', '').length;
     // The default route covers all addresses, but reserves none.
     if (prefix > 0) found.push({ base: littleEndian(destination), prefix });

@@ -15,6 +15,7 @@ import {
   type ObservedPeers,
   otherMembers,
   planPeers,
+  routedRanges,
   type WireguardState,
 } from '#plan/network/wireguard/peers.ts';
 import { wireguardRules, wireguardTable } from '#plan/network/nftables/wireguard.ts';
@@ -36,6 +37,8 @@ const forwardRule = `FORWARD -i ${name} -o ${name} -m comment --comment photoncl
  */
 const setKey = `key=$(cat "$1"); [ "$key" ]; echo "$key" | wg set ${name} private-key /dev/stdin listen-port ${wireguardPort}`;
 const peersAtOnce = 500;
+/** Marks the routes to containers, so that those of the machine's owner stay. No routing daemon has this number. */
+const routeProtocol = '80';
 /** WireGuard sends six handshakes in this time. */
 const redialEveryMs = 30_000;
 
@@ -165,8 +168,10 @@ export class WireguardInterface {
     if (redial || !found) this.#dialledMs = nowMs;
     const changes = planPeers(state, peers, nowMs, redial);
     for (let at = 0; at < changes.length; at += peersAtOnce) await run('wg', 'set', name, ...changes.slice(at, at + peersAtOnce).flat());
-    // Last, as direct paths work without it.
-    if (isDue && isForwarding(state)) await allowForwarding();
+    // Last, as the paths between nodes work without them.
+    if (isDue && (isForwarding(state) || state.containers)) await writeFile(`/proc/sys/net/ipv4/conf/${name}/forwarding`, '1');
+    if (isDue && isForwarding(state)) await allowRelaying();
+    if (isDue) await routeRanges(routedRanges(state).map(({ range }) => range));
     return peers;
   }
 }
@@ -182,8 +187,14 @@ async function configure(state: WireguardState): Promise<void> {
   await run('ip', 'link', 'set', name, 'mtu', String(mtu), 'up');
 }
 
-async function allowForwarding(): Promise<void> {
-  await writeFile(`/proc/sys/net/ipv4/conf/${name}/forwarding`, '1');
+async function routeRanges(ranges: readonly string[]): Promise<void> {
+  const ours = ['dev', name, 'proto', routeProtocol];
+  const present: string[] = (await run('ip', '-4', 'route', 'show', ...ours)).match(/^\S+/gm) ?? [];
+  for (const range of present.filter((one) => !ranges.includes(one))) await run('ip', 'route', 'delete', range, ...ours);
+  for (const range of ranges.filter((one) => !present.includes(one))) await run('ip', 'route', 'add', range, ...ours);
+}
+
+async function allowRelaying(): Promise<void> {
   if ((await hasTool('iptables')) && (await iptables('-C')).status === 1) await run('iptables', '--wait', '2', '-I', ...forwardRule);
 }
 

@@ -3,7 +3,7 @@
 // disappears, it is kept until nothing of its instance is left. If its record becomes unreadable, its last valid version is kept.
 import { containerAddresses } from '#plan/network/addresses/container-addresses.ts';
 import { isEnding, isLeaving, type LocalInstance, phaseOf } from '#plan/core/node/local-instance.ts';
-import type { Assignment, DriverName, Grant, IngressTable } from '#model/core/generated.ts';
+import type { Assignment, ContainerRange, DriverName, Grant, IngressTable } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { sameJson } from '#model/core/json.ts';
 import { afterCrash, exitReason, runKey } from '#plan/apps/health/readiness-and-crashes.ts';
@@ -39,6 +39,8 @@ export interface DesiredState {
   table?: IngressTable;
   /** The ingress record exists, but was never readable: Caddy keeps its routes. */
   tableUnknown?: boolean;
+  /** Of all nodes. */
+  ranges?: ContainerRange[];
 }
 
 /** The desired state of a node, as read from the store. */
@@ -51,12 +53,17 @@ export interface DesiredRecords {
   grants: ReadonlyMap<string, Grant | 'broken'>;
   /** `broken`: the record exists, but is unreadable. */
   table: IngressTable | undefined | 'broken';
+  /** Of all nodes, by their first address. Absent: none. */
+  ranges?: ReadonlyMap<string, ContainerRange | 'broken'>;
 }
 
 /** Adopts the store's current records. `drivers`: the drivers that this agent runs. */
 export function desiredStateAfter(before: DesiredState | undefined, seen: DesiredRecords, drivers: ReadonlySet<DriverName>): DesiredState {
   const grants = [...seen.grants].flatMap(([service, grant]) =>
     grant === 'broken' ? (before?.grants?.find((one) => one.service === service) ?? []) : grant,
+  );
+  const ranges = [...(seen.ranges ?? [])].flatMap(([address, range]) =>
+    range === 'broken' ? (before?.ranges?.find((one) => one.address === address) ?? []) : range,
   );
   const now = new Set(seen.assignments.map(instanceName));
   const leaving = new Map<string, Assignment>();
@@ -88,6 +95,7 @@ export function desiredStateAfter(before: DesiredState | undefined, seen: Desire
     ...(grants.length > 0 && { grants }),
     ...(table && { table }),
     ...(seen.table === 'broken' && !table && { tableUnknown: true }),
+    ...(ranges.length > 0 && { ranges }),
   };
 }
 

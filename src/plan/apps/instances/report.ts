@@ -46,6 +46,7 @@ import { identityKey, identityProblem } from '#plan/certificates/node-certificat
 import { endFacts, neverBegan, taskVerdict, type Verdict } from './task.ts';
 import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
+import { type RoutedAddress, routingProblems } from '#plan/network/addresses/routed-containers.ts';
 import { hasMeshPorts, isServed, takenPort } from '#plan/network/sidecars/sidecars.ts';
 import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import { accountsProblem } from '#plan/ingress/node/basic-auth.ts';
@@ -229,12 +230,19 @@ export interface InstanceFacts {
   hasImageVolumes?: boolean;
   writtenVolumes?: readonly string[] | undefined;
   copies?: CopyIds | undefined;
+  /** Absent if it is unknown: the last one stays. */
+  routed?: RoutedAddress | undefined;
 }
 
 /** Returns the record of an instance with what the agent observes now. */
 export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: Unit | undefined, facts: InstanceFacts): ServiceInstance {
   const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
   const next: ServiceInstance = { ...rest, ...verdict, ...withListeningPorts(record, facts.listening) };
+  if (facts.routed || verdict.state === 'gone') {
+    delete next.container_address;
+    delete next.container_port;
+  }
+  if (verdict.state !== 'gone') Object.assign(next, facts.routed);
   if (facts.restarts > 0) next.restarts = facts.restarts;
   if (unit) next.container_id = unit.id;
   if (unit?.startedAt !== undefined) next.started = true;
@@ -277,6 +285,7 @@ export interface NodeFacts {
   images?: readonly string[];
   pools?: NodeReport['pools'];
   localNames?: NodeReport['local_names'] | undefined;
+  wireguard?: NodeReport['wireguard'] | undefined;
   /** Conditions that the agent reports. */
   conditions: ConditionView[];
   volumes?: Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
@@ -309,6 +318,8 @@ export const agentConditions = [
   'mesh_off',
   'isolation_off',
   'local_calls_off',
+  'outside_range',
+  'range_in_use',
   'names_off',
   'names_missing',
   'sidecar_problem',
@@ -387,6 +398,7 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment))) add(unfiltered.code, unfiltered);
   const detour = localCallsProblem(snapshot);
   if (detour) add('local_calls_off', detour);
+  for (const reason of routingProblems(snapshot)) add(reason.code, reason);
   const nameless = servicesWithoutNames(snapshot);
   if (nameless.length > 0) add('names_missing', reasonOf('names_missing', { services: nameless }));
   if (!snapshot.mesh.enabled && snapshot.assignments.some((assignment) => assignment.mesh.mode === 'agent')) {
@@ -427,6 +439,7 @@ export function nodeReport(
     ...(caddy && { caddy }),
     ...(streams && { streams }),
     ...(facts.localNames && { local_names: facts.localNames }),
+    ...(facts.wireguard && { wireguard: facts.wireguard }),
     ...facts.volumes,
     ...reportedMarks(snapshot),
     ...(facts.pools?.length && { pools: facts.pools }),

@@ -20,6 +20,8 @@ export interface ClusterTables {
   readonly nodes: Map<string, Entry<t.Node>>;
   /** By address. */
   readonly peers: Map<string, Entry<t.Peer>>;
+  /** By their first address. */
+  readonly ranges: Map<string, Entry<t.ContainerRange>>;
   readonly liveness: Map<string, Entry<t.Liveness>>;
   readonly services: Map<string, Entry<t.Service>>;
   readonly grants: Map<string, Entry<t.Grant>>;
@@ -80,6 +82,8 @@ export interface ClusterTables {
   changes: number;
   /** Changes of records that determine the virtual addresses of services. */
   nameChanges: number;
+  /** Changes of records that determine the ranges and the WireGuard peers of nodes. */
+  nodeChanges: number;
   secretChanges: number;
 }
 
@@ -201,6 +205,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     meta: undefined,
     nodes: new Map(),
     peers: new Map(),
+    ranges: new Map(),
     liveness: new Map(),
     services: new Map(),
     grants: new Map(),
@@ -237,6 +242,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     touched: new Map(),
     changes: 0,
     nameChanges: 0,
+    nodeChanges: 0,
     secretChanges: 0,
   };
 }
@@ -297,6 +303,7 @@ const singleTables: { [K in Kind]?: TableName<Entry<RecordByKind[K]> | undefined
 const flatTables: { [K in Kind]?: TableName<Map<string, Entry<RecordByKind[K]>>> } = {
   node: 'nodes',
   peer: 'peers',
+  'container-range': 'ranges',
   liveness: 'liveness',
   service: 'services',
   grant: 'grants',
@@ -397,9 +404,11 @@ export function removeKey(tables: ClusterTables, key: string): void {
 }
 
 const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'grant', 'policy', 'service-address']);
+const ofNodes: ReadonlySet<Kind> = new Set(['cluster', 'node', 'peer', 'container-range']);
 
 function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, string>>): void {
   if (naming.has(kind)) tables.nameChanges++;
+  if (ofNodes.has(kind)) tables.nodeChanges++;
   if (kind === 'secret') tables.secretChanges++;
   const service = kind === 'service' ? ids['name'] : ids['service'];
   if (service !== undefined) tables.touched.set(service, ++tables.changes);

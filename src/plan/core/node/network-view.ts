@@ -26,6 +26,24 @@ export interface FilterView {
   hasPodman?: boolean;
 }
 
+/** The addresses of another node's containers, as a CIDR. */
+export interface NodeRange {
+  node: string;
+  range: string;
+}
+
+/** The last known ranges of the nodes' containers. */
+export interface ContainerRanges {
+  /** Absent if this node's containers are not routed: it has no range, or its configuration names a pool. */
+  own?: string;
+  /** Sorted by node. `isDirect`: WireGuard has the range for the key of that node, and a current handshake with it. */
+  others: readonly (NodeRange & { isDirect: boolean })[];
+  /** Whether this node is in a WireGuard mesh. */
+  hasWireguard: boolean;
+  /** Ranges that overlap a network of this machine. They are not among `others`. Absent: none. */
+  inUse?: readonly NodeRange[];
+}
+
 /** Everything that `planPacketFilter` reads besides the instances. */
 export interface PacketFilterSnapshot {
   /** Unknown if this agent may not read it, or has no `nft`. */
@@ -52,6 +70,8 @@ export interface PacketFilterSnapshot {
   local?: { callers: ByTarget; ready: ByTarget } | undefined;
   /** The path of these calls, as test packets have shown it. Absent: unknown. */
   localPath?: 'kernel' | 'sidecars' | undefined;
+  /** Absent: none. */
+  ranges?: ContainerRanges;
   /** Docker's firewall backend is nftables. */
   hasNftablesBackend?: boolean;
   /** Port for names of each sidecar process. */

@@ -36,12 +36,13 @@ const digestOf = ({ caIds, certificates, content, keyIds, nodeIds, recipient }: 
 
 /** Returns texts that change with the records from which a restore starts the services and finds their data, but not with their status. */
 export function restoredContent(tables: ClusterTables): string[] {
-  const { backups, backupTargets, grants, meta, nodes, peers, policies, quotas, revisions, secrets, services, volumes } = tables;
+  const { backups, backupTargets, grants, meta, nodes, peers, policies, quotas, ranges, revisions, secrets, services, volumes } = tables;
   const whole = [backupTargets, grants, policies, quotas, secrets, services, ...revisions.values(), ...volumes.values()];
   const saved = [...backups.values()].flatMap((row) => [...row.values()]);
   return [
     String(meta?.modRevision),
     ...peers.keys(),
+    ...ranges.keys(),
     ...whole.flatMap((table) => [...table.values()].map(({ key, modRevision }) => `${key} ${modRevision}`)),
     ...[...nodes.values()].map(({ key, record: { ip, labels, roles } }) => JSON.stringify([key, ip, labels, roles])),
     ...saved.map(({ key, record }) => `${key} ${record.snapshots[0]?.id}`),

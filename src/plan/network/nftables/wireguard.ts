@@ -1,9 +1,11 @@
 // Renders the firewall of a node's WireGuard interface, for `nft -f`. Pure.
 // Guarantees: a peer that is no node reaches only the open ports, and gets only answers. No peer reaches an address outside the mesh
-// through this node, and no other network can use an address of the mesh as its source. WireGuard's own packets stay out of the tunnel,
-// in which they would circle.
+// through this node, and no other network can use an address of the mesh, or of another node's containers, as its source. Those containers
+// reach only the containers of this node. In both directions, such a call passes only if the agent's table has marked it as allowed.
+// WireGuard's own packets stay out of the tunnel, in which they would circle.
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
-import { isForwarding, otherPeersOf, type WireguardState } from '#plan/network/wireguard/peers.ts';
+import { isForwarding, otherPeersOf, routedRanges, type WireguardState } from '#plan/network/wireguard/peers.ts';
+import { localMark } from '#plan/network/firewall/local-connections.ts';
 import { chain, quoted, replacement, set } from './syntax.ts';
 
 /** Without the prefix of the agents' own tables. */
@@ -11,32 +13,50 @@ export const wireguardTable = 'photoncloud-wireguard';
 
 /** Renders a script that replaces the whole table in one transaction. Its first chain runs before Docker translates published ports. */
 export function wireguardRules(state: WireguardState): string {
-  const { address, open, range } = state;
+  const { address, containers, isForContainers, open, range } = state;
   const nodes = [address, ...otherPeersOf(state).flatMap((peer) => (peer.type === 'node' ? [peer.address] : []))];
   const name = quoted(wireguardInterface);
+  const marked = `ct mark & ${localMark} != 0`;
+  const toOwn = containers ? [`ip daddr ${containers.own} fib daddr type unicast`] : [];
+  const toMachine = [
+    `ip daddr ${address} ip saddr @nodes accept`,
+    `ip daddr ${address} tcp dport @open_tcp accept`,
+    `ip daddr ${address} udp dport @open_udp accept`,
+  ];
   return replacement(wireguardTable, [
     set('nodes', 'ipv4_addr', nodes),
+    set('ranges', 'ipv4_addr', routedRanges(state).map((one) => one.range), ' flags interval;'),
     set('open_tcp', 'inet_service', open.tcp.map(String)),
     set('open_udp', 'inet_service', open.udp.map(String)),
     chain('incoming', 'filter hook prerouting priority mangle', [
+      `iifname ${name} ip saddr @ranges goto from_containers`,
       `iifname ${name} goto from_peers`,
+      'iifname != "lo" ip saddr @ranges drop',
       `iifname != "lo" ip saddr ${range} drop`,
     ]),
+    // The gateways of the bridges are addresses of the machine.
+    chain('from_containers', undefined, [...toOwn.map((to) => `${to} accept`), 'drop']),
     chain('from_peers', undefined, [
       `udp dport ${wireguardPort} drop`,
-      `ip daddr ${address} ip saddr @nodes accept`,
-      `ip daddr ${address} tcp dport @open_tcp accept`,
-      `ip daddr ${address} udp dport @open_udp accept`,
+      // A node sends its errors about a call, such as for a packet that is too large, from its own address.
+      ...toOwn.map((to) => `${to} ip saddr @nodes meta l4proto icmp ct state related ${marked} accept`),
+      // A mesh for containers must not open a way around the firewalls between the machines.
+      ...(isForContainers ? [`ip daddr ${address} ip saddr @nodes meta l4proto icmp accept`] : toMachine),
       `ip daddr ${address} meta l4proto icmp ct state related accept`,
       `ip daddr ${address} drop`,
       ...(isForwarding(state) ? ['ip daddr @nodes accept', `ip daddr ${range} ct direction reply accept`] : []),
       'drop',
     ]),
     chain('outgoing', 'filter hook postrouting priority mangle', [
+      // Also while the agent's table is missing.
+      `ip saddr @ranges ct mark & ${localMark} == 0 drop`,
+      `oifname ${name} ip daddr @ranges goto to_containers`,
       `oifname ${name} udp sport ${wireguardPort} drop`,
       `oifname ${name} icmp type redirect drop`,
       `oifname ${name} ip daddr != @nodes ct direction reply accept`,
       `oifname ${name} ip daddr != @nodes drop`,
     ]),
+    // The refusal of a call has no mark.
+    chain('to_containers', undefined, [`${marked} accept`, 'ct state related ct direction reply accept', 'drop']),
   ]);
 }

@@ -1,7 +1,9 @@
 // Decides which peers a node's WireGuard interface has, and on which path each is reached. Pure.
-// Guarantees: a node accepts from a peer only its own address and those of its devices. Only a member of the store may send for others.
+// Guarantees: a node accepts from a peer only its own address and those of its devices and containers. Only a member of the store may
+// send for other peers, and no node for the containers of another.
 import type { Peer } from '#model/core/generated.ts';
 import { endpointAt, isInRange, keepaliveS, wireguardPort } from '#model/network/wireguard.ts';
+import type { ContainerRanges, NodeRange } from '#plan/core/node/network-view.ts';
 import { byAddress } from './addresses.ts';
 
 /** What a node keeps of the mesh, so that it needs no store to restore it. */
@@ -17,6 +19,10 @@ export interface WireguardState {
   seen: Record<string, string>;
   /** Ports of this node that devices reach. */
   open: { tcp: number[]; udp: number[] };
+  /** The ranges of this node's containers, and of the other nodes'. Absent: this node's are not routed, and it routes none. */
+  containers?: { own: string; others: NodeRange[] };
+  /** The mesh was turned on later, and carries only the calls between containers. */
+  isForContainers?: true;
 }
 
 /** A peer as `wg show` lists it. */
@@ -48,6 +54,24 @@ export function otherPeersOf({ address, peers, range }: WireguardState): Peer[] 
   return peers.filter((peer) => isInRange(range, peer.address) && !keys.has(peer.public_key) && keys.add(peer.public_key));
 }
 
+/** Returns the ranges of containers that belong to a peer, with its key. */
+export function routedRanges(state: WireguardState): (NodeRange & { key: string })[] {
+  const keys = new Map(otherPeersOf(state).flatMap(({ name, public_key: key, type }) => (type === 'node' ? [[name, key]] : [])));
+  return (state.containers?.others ?? []).flatMap((one) => [keys.get(one.node) ?? []].flat().map((key) => ({ ...one, key })));
+}
+
+/** Returns the ids of the nodes with a current handshake, sorted. */
+export function connectedNodes(state: WireguardState, observed: ObservedPeers, nowMs: number): string[] {
+  const connected = otherPeersOf(state).filter(({ public_key: key, type }) => type === 'node' && isConnected(observed.get(key), nowMs));
+  return connected.map(({ name }) => name).sort();
+}
+
+/** Updates the state with the ranges of a pass. A node whose own containers are not routed has no use for the others. */
+export function withRanges({ containers: _containers, ...state }: WireguardState, ranges: ContainerRanges | undefined): WireguardState {
+  if (ranges?.own === undefined) return state;
+  return { ...state, containers: { own: ranges.own, others: ranges.others.map(({ node, range }) => ({ node, range })) } };
+}
+
 /** Checks whether this node passes on packets of others. */
 export function isForwarding({ address, peers, relays }: WireguardState): boolean {
   return relays.includes(address) || peers.some(({ via }) => via === address);
@@ -74,7 +98,8 @@ function relayOf(state: WireguardState, observed: ObservedPeers, nowMs: number):
 
 /**
  * Returns the addresses of each peer, by its key. Both ends of a path see its handshake, so they agree whether it is direct. The relay has
- * the whole range, and so gets the packets for all others.
+ * the whole range, and so gets the packets for all others. The containers of a node are always behind its own key: their calls have no
+ * other proof of their source.
  */
 export function allowedAddresses(state: WireguardState, observed: ObservedPeers, nowMs: number): Map<string, string[]> {
   const relay = relayOf(state, observed, nowMs);
@@ -88,8 +113,10 @@ export function allowedAddresses(state: WireguardState, observed: ObservedPeers,
     if (relay && !isConnected(observed.get(peer.public_key), nowMs)) return [];
     return [peer, ...(devices.get(peer.address) ?? [])].map(({ address }) => `${address}/32`);
   };
+  const ranges = Map.groupBy(routedRanges(state), ({ key }) => key);
+  const allOf = (peer: Peer): string[] => [...addressesOf(peer), ...(ranges.get(peer.public_key) ?? []).map(({ range }) => range)];
   return new Map([
-    ...others.filter(({ type }) => type === 'node').map((peer) => [peer.public_key, addressesOf(peer)] as const),
+    ...others.filter(({ type }) => type === 'node').map((peer) => [peer.public_key, allOf(peer)] as const),
     ...(devices.get(state.address) ?? []).map(({ address, public_key: key }) => [key, [`${address}/32`]] as [string, string[]]),
   ]);
 }

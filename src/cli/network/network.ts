@@ -1,0 +1,29 @@
+// network enable: turns on the WireGuard mesh for the containers of an installed cluster, and shows which nodes are connected.
+import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
+import { defaultWireguardRange } from '#model/network/wireguard.ts';
+import type { EnabledNetwork } from '#ops/network/wireguard.ts';
+import { durationFlag } from '#cli/core/command.ts';
+import { printText } from '#cli/output/result.ts';
+import { showWait } from '#cli/output/wait.ts';
+
+export function addNetworkCommands(program: Command): void {
+  program
+    .command('network')
+    .description('route the addresses of containers between machines')
+    .command('enable')
+    .description('connect the nodes by WireGuard, without restarting apps, and show which are connected')
+    .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)
+    .addOption(durationFlag('--wait <timeout>', 'how long to wait for the nodes', '1m'))
+    .run(async (context, { wait: timeoutMs, wireguardRange: range }) => {
+      const enabled = await context.ops.enableNetwork({ range });
+      printText(context, enabled, () => textOf(enabled));
+      // There, nodes behind NAT may have no direct path, and need none.
+      return enabled.since_install ? exitCodes.done : showWait(context, context.ops.waitConnected({ timeoutMs }), timeoutMs);
+    });
+}
+
+function textOf({ changed, range, since_install: isFromInstall }: EnabledNetwork): string {
+  if (isFromInstall) return 'this cluster was installed with a WireGuard mesh; to try its paths: photoncloud-ctl doctor network\n';
+  return `the WireGuard mesh ${range} is ${changed ? 'requested' : 'already requested'}; waiting for the nodes to connect\n`;
+}

@@ -1,0 +1,74 @@
+// Decides which ranges of containers a node routes, and which addresses of its own containers it reports to other nodes. Pure.
+// Guarantees: no range of another node hides a network of this machine.
+import { appAbilitiesOf } from '#model/core/drivers.ts';
+import type { ContainerRange, InstanceReport } from '#model/core/generated.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { isInRange } from '#model/network/wireguard.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
+import type { ContainerRanges, NodeRange } from '#plan/core/node/network-view.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { networkIn, type Subnet } from '#plan/core/subnet.ts';
+import { needsMesh } from './service-addresses.ts';
+
+/** Returns the range for this node's bridges; undefined if it has none, or if its configuration names a pool. */
+export function ownRangeOf(records: readonly ContainerRange[] = [], nodeId: string, pool: string | undefined): string | undefined {
+  return pool === undefined ? records.find(({ node_id: id }) => id === nodeId)?.range : undefined;
+}
+
+/** What a node knows about the ranges. */
+export interface RangeFacts {
+  records: readonly ContainerRange[];
+  nodeId: string;
+  /** `docker.network_pool`, if it is set. */
+  pool: string | undefined;
+  /** Of this machine, without those of its WireGuard interface. */
+  networks: readonly Subnet[];
+  /** The ranges that WireGuard sends straight to their nodes; undefined if this node is in no mesh. */
+  direct: readonly NodeRange[] | undefined;
+}
+
+/** Returns the ranges as this node's firewall and its WireGuard interface use them. */
+export function containerRangesOf({ direct, networks, nodeId, pool, records }: RangeFacts): ContainerRanges {
+  const own = ownRangeOf(records, nodeId, pool);
+  const all = records
+    .flatMap(({ node_id: node, range }) => (node === nodeId ? [] : [{ node, range }]))
+    .sort((a, b) => (`${a.node} ${a.range}` < `${b.node} ${b.range}` ? -1 : 1));
+  const inUse = all.filter(({ range }) => networkIn(range, networks));
+  const isDirect = ({ node, range }: NodeRange): boolean => direct?.some((one) => one.node === node && one.range === range) === true;
+  return {
+    ...(own !== undefined && { own }),
+    others: all.filter((one) => !inUse.includes(one)).map((one) => ({ ...one, isDirect: isDirect(one) })),
+    hasWireguard: direct !== undefined,
+    ...(inUse.length > 0 && { inUse }),
+  };
+}
+
+export type RoutedAddress = Pick<InstanceReport, 'container_address' | 'container_port'>;
+
+/** Returns where other nodes can call a container, which is empty if they can't; undefined if that is unknown. */
+export function routedAddressOf(snapshot: NodeSnapshot, { assignment, memory, unit }: LocalInstance): RoutedAddress | undefined {
+  const { packetFilter, policy } = snapshot;
+  const own = packetFilter?.ranges?.own;
+  if (!packetFilter || own === undefined || policy.local_calls === false) return {};
+  if (!appAbilitiesOf(assignment)?.hasOwnNetwork || !needsMesh(snapshot, assignment)) return {};
+  const [{ view }, { address }] = [packetFilter, memory];
+  if (!view.known || (!unit.known && address === undefined)) return undefined;
+  if (view.value.forwarding === undefined || address === undefined || !isInRange(own, address)) return {};
+  return { container_address: address, ...(assignment.app && { container_port: assignment.app.container_port }) };
+}
+
+/** Returns why containers are not routed between this node and others, although it is in a WireGuard mesh. */
+export function routingProblems({ assignments, packetFilter }: NodeSnapshot): Extract<Reason, { code: 'outside_range' | 'range_in_use' }>[] {
+  if (!packetFilter?.ranges?.hasWireguard) return [];
+  const { inUse = [], own } = packetFilter.ranges;
+  const outside = (packetFilter.lastNetworks ?? []).filter(
+    ({ gateway, service }) => (own === undefined || !isInRange(own, gateway)) && assignments.some((one) => one.service === service),
+  );
+  const services = [...new Set(outside.map(({ service }) => service))].sort().slice(0, mostNames);
+  return [
+    ...(services.length === 0 ? [] : [reasonOf('outside_range', { services, range: own })]),
+    ...(inUse.length === 0 ? [] : [reasonOf('range_in_use', { nodes: inUse.slice(0, mostNames).map(({ node }) => node) })]),
+  ];
+}
+
+const mostNames = 16;

@@ -1,0 +1,60 @@
+// Decides about the peers of a WireGuard mesh that was turned on later, and carries only the calls between containers (ADR 26). Pure.
+// Guarantees: a node gets a peer only for the key that it reports itself, at its verified address. It takes neither the address nor the key
+// of another peer.
+import { asPhotonError } from '#model/core/errors.ts';
+import type { Node, Peer } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { containerMeshOf, isInRange } from '#model/network/wireguard.ts';
+import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
+import { remove } from '#plan/core/cluster/context.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { assignAddress, type Peers } from './addresses.ts';
+import { firstWireguardState, type WireguardState } from './peers.ts';
+
+/** Plans the writes of the peers of existing nodes. */
+export function planContainerMesh({ clusterId, invalid, meta, nodes, peers }: ClusterTables): ClusterAction[] {
+  if (meta?.record.container_network === undefined || meta.record.network === 'wireguard') return [];
+  const range = containerMeshOf(meta.record);
+  const unreadable = [...invalid.values()].flatMap(({ ids, kind }) => (kind === 'peer' ? (ids['address'] ?? []) : []));
+  const known: Peers = { valid: [...peers.values()], unreadable };
+  const actions: ClusterAction[] = [];
+  const plan = (reason: string, write: RecordWrite): void =>
+    void actions.push({ kind: 'peer_write', key: write.key, reason, writes: [write], guards: [] });
+  for (const { record: node } of [...nodes.values()].sort((a, b) => (a.key < b.key ? -1 : 1))) {
+    const own = known.valid.find(({ record }) => record.type === 'node' && record.name === node.node_id);
+    const key = node.joined_from === undefined ? node.wireguard?.public_key : undefined;
+    // Without a key, another machine may have replaced the one that had it.
+    if (range === undefined || key === undefined || (own && !isInRange(range, own.record.address))) {
+      if (own) plan(`the node ${node.node_id} has no place in the mesh`, remove(own));
+      continue;
+    }
+    const placed = tryToPlace(range, known, node, key);
+    if (!placed || sameJson(placed.record, own?.record)) continue;
+    const write = { key: keyOf(clusterId, 'peer', placed.record.address), ...placed };
+    plan(`the node ${node.node_id} has a new key or address`, write);
+    known.valid.push({ ...write, modRevision: 0, createRevision: 0, lease: '0', unknown: [] });
+  }
+  return actions;
+}
+
+/** Returns the record of a node's peer; undefined if another peer has its key, or if the range is full. */
+function tryToPlace(range: string, known: Peers, { ip, node_id: name }: Node, key: string): ReturnType<typeof assignAddress> | undefined {
+  try {
+    return assignAddress(range, known, { type: 'node', name, public_key: key, endpoint: ip });
+  } catch (thrown) {
+    if (asPhotonError(thrown).code === 'invalid_argument') return undefined;
+    throw thrown;
+  }
+}
+
+/**
+ * Returns the first state of a node in such a mesh; undefined until the controller has accepted its key. `taken`: another peer has the
+ * key, as one may after a restore that has lost this node's record. The node then needs a new one.
+ */
+export function stateInContainerMesh(range: string, peers: Peer[], nodeId: string, publicKey: string): WireguardState | 'taken' | undefined {
+  const listed = peers.find(({ public_key: key }) => key === publicKey);
+  if (listed && listed.name !== nodeId) return 'taken';
+  if (!listed || !isInRange(range, listed.address)) return undefined;
+  return { ...firstWireguardState(range, listed.address, peers, []), isForContainers: true };
+}

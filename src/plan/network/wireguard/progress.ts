@@ -1,0 +1,38 @@
+// Says how far a node is connected to the others by WireGuard. Pure.
+// Guarantees: two nodes count as connected only if both agents are alive, and each reports a handshake with the other.
+import { adviceOn } from '#model/explain/advice.ts';
+import { wireguardPort } from '#model/network/wireguard.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+
+/** What is known about one node. */
+export interface MeshProgress {
+  state: 'waiting' | 'done';
+  text: string;
+  advice?: string;
+}
+
+/** Returns the progress of a node. No state is final: the operator may install a package or open a port meanwhile. */
+export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: string): MeshProgress {
+  const node = nodes.get(id)?.record;
+  if (!node) return { state: 'done', text: 'is deleted' };
+  if (!liveness.has(id)) return { state: 'waiting', text: 'not connected: its agent does not run', advice: adviceOn('no_agent', { node: id }) };
+  const { conditions = [], wireguard } = node;
+  const failure = conditions.find(({ type }) => type === 'wireguard_failed');
+  if (failure) return { state: 'waiting', text: `not connected: ${failure.message}`, advice: adviceOn('wireguard_failed') };
+  if (!wireguard) return { state: 'waiting', text: 'waiting for its key' };
+  if (![...peers.values()].some(({ record }) => record.name === id && record.public_key === wireguard.public_key))
+    return { state: 'waiting', text: 'waiting for its address in the mesh' };
+  const others = [...nodes.keys()].filter((other) => other !== id).sort();
+  const isConnected = (other: string): boolean =>
+    liveness.has(other) && wireguard.connected.includes(other) && nodes.get(other)?.record.wireguard?.connected.includes(id) === true;
+  const [connected, missing] = [others.filter(isConnected), others.filter((other) => !isConnected(other))];
+  const found = connected.length === 0 ? [] : [`connected to ${connected.join(', ')}`];
+  if (missing.length > 0) {
+    const text = [...found, `not connected to ${missing.join(', ')}`].join('; ');
+    // Otherwise the row of the other node has the cause.
+    const isSilent = missing.some((other) => liveness.has(other) && nodes.get(other)?.record.wireguard);
+    return { state: 'waiting', text, ...(isSilent && { advice: `let the nodes reach each other at UDP port ${wireguardPort}` }) };
+  }
+  const limits = conditions.flatMap(({ message, type }) => (type === 'outside_range' || type === 'range_in_use' ? [message] : []));
+  return { state: 'done', text: [...(found.length === 0 ? ['has its key; there is no other node'] : found), ...limits].join('; ') };
+}

@@ -63,7 +63,7 @@ before(async () => {
   cluster = await installCluster({ name: 'control-plane', machines });
   [one, two, three, four] = [cluster.machine(1), cluster.machine(2), cluster.machine(3), cluster.machine(4)];
   await onAll(cluster.machines, (machine) =>
-    machine.must(`ufw allow ssh; ufw allow from ${cluster.net.gateway}; ufw allow from 10.210.0.0/16`),
+    machine.must(`ufw allow ssh; ufw allow from ${cluster.net.gateway}; ufw allow from 10.208.0.0/12`),
   );
   await one.must('ufw allow 8443/tcp');
   await onAll(cluster.machines, (machine) => machine.must('ufw --force enable'));

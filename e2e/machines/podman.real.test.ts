@@ -276,5 +276,5 @@ test('node add uses Podman without installing Docker, and a call reaches the oth
 test('uninstall removes the containers, the bridges and their rules', async () => {
   await two.must('photoncloud-ctl uninstall --yes');
   assert.equal(await two.must('podman ps -aq'), '');
-  assert.doesNotMatch(await two.must('ip -brief link; nft list ruleset'), /^(br|pk)-|10\.210\./m);
+  assert.doesNotMatch(await two.must('ip -brief link; nft list ruleset'), /^(br|pk)-|10\.2(08|10)\./m);
 });

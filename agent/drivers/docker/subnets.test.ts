@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { reachableAddress } from './networks.ts';
 import { gatewayOf, overlaps, parseSubnet, type Subnet, subnetText } from '#plan/core/subnet.ts';
-import { freeSubnets, ipv6SubnetOf, parsePool } from './subnets.ts';
+import { freeSubnets, ipv6SubnetOf, parsePool, subnetsForBridge } from './subnets.ts';
 
 const all = (pool: Subnet, prefix: number, used: Subnet[], seed = 's') => [...freeSubnets(pool, prefix, used, seed)];
 
@@ -29,6 +29,17 @@ describe('subnets', () => {
     const first = (seed: string) => subnetText(all(pool, 26, [], seed)[0] ?? pool);
     assert.equal(first('a'), first('a'));
     assert.ok(new Set(['a', 'b', 'c', 'd', 'e'].map(first)).size > 2);
+  });
+
+  it("uses the node's range, and the pool if that is full or part of a network of the machine", () => {
+    const where = { range: '10.208.0.0/18', pool: parsePool('10.210.0.0/16', 26), prefix: 26 };
+    const first = (...cidrs: string[]): string => {
+      const used = cidrs.flatMap((cidr) => parseSubnet(cidr) ?? []);
+      const [subnet = assert.fail()] = subnetsForBridge(where, used, 's');
+      return subnetText(subnet).slice(0, 6);
+    };
+    assert.deepEqual([first(), first('0.0.0.0/1', '10.208.0.0/19')], ['10.208', '10.208']);
+    assert.deepEqual([first('10.208.0.0/19', '10.208.32.0/19'), first('10.0.0.0/8')], ['10.210', '10.210']);
   });
 
   it('gives each network with IPv6 unique local addresses of its own', () => {

@@ -4,7 +4,7 @@ import type { AgentConfig } from '#agent/config/config.ts';
 import type { AgentInterfaces, WireguardPart } from '#agent/core/interfaces.ts';
 import type { PassResult } from '#agent/core/part.ts';
 import type { NodeReport } from '#model/core/generated.ts';
-import { containerMeshOf } from '#model/network/wireguard.ts';
+import { containerMeshOf, wireguardInterface } from '#model/network/wireguard.ts';
 import type { NodeRange } from '#plan/core/node/network-view.ts';
 import { wireguardTroubles } from '#plan/install/wireguard.ts';
 import { stateInContainerMesh } from '#plan/network/wireguard/container-mesh.ts';
@@ -227,7 +227,10 @@ export class Wireguard implements WireguardPart {
 
   /** Throws `unsupported` if this machine can't be part of the mesh. */
   async #checkMachine(range: string): Promise<void> {
-    const [trouble] = wireguardTroubles(await readWireguardFacts(), await hostSubnets(), range);
+    const { hasInterface, isPortInUse, missing } = await readWireguardFacts();
+    // As for a machine without the interface: the range may have changed since its creation.
+    const facts = { missing, hasInterface: false, isPortInUse: isPortInUse && !hasInterface };
+    const [trouble] = wireguardTroubles(facts, await hostSubnets(wireguardInterface), range);
     if (trouble) throw new PhotonError('unsupported', `${trouble.message}; ${trouble.advice}`);
   }
 

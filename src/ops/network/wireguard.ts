@@ -5,7 +5,7 @@ import { prefixOf } from '#model/core/keys.ts';
 import { defaultWireguardRange, isInRange } from '#model/network/wireguard.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { changeRecord, readValid, validated } from '#ops/store/change.ts';
-import { tableReader } from '#ops/store/mirrored-records.ts';
+import { tableReader } from '#ops/store/snapshot.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { type Row, type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { networkIn, parseSubnet } from '#plan/core/subnet.ts';

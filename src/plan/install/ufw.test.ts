@@ -58,3 +58,10 @@ test('an address that a machine only states is not admitted', () => {
   assert.deepEqual(sourceAddressesOf({ node_id: 'a', ip: '203.0.113.9', joined_from: '10.0.0.3' }), ['10.0.0.3']);
   assert.deepEqual(sourceAddressesOf({ node_id: 'a', ip: '10.0.0.3', source_ip: '10.0.0.4' }), ['10.0.0.3', '10.0.0.4']);
 });
+
+test("the node's containers are admitted, and the port of a mesh that is turned on later, while the nodes keep their rules", () => {
+  assert.deepEqual(plan({ range: '10.208.0.0/18', meta: { container_network: 'wireguard' } }, ...current), [
+    'allow from 10.208.0.0/18',
+    'allow 51830/udp',
+  ]);
+});

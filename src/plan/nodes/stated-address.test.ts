@@ -18,6 +18,7 @@ function begin(fields: Partial<Node> = {}): ModelCluster {
     { controller_id: 'c', api, master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: [], version: '1' },
     'c',
   );
+  cluster.put('container-range', { address: '10.208.0.0', range: '10.208.0.0/18', node_id: 'b' }, '10.208.0.0');
   cluster.live('a');
   return cluster;
 }
@@ -42,6 +43,7 @@ test('a node moves to no special address and to none of others, in any spelling,
     ['ff02::1', 'ff02::1', 'not_unicast'],
     ['10.211.0.9', '10.211.0.9', 'service_range'],
     ['::ffff:10.210.3.1', '10.210.3.1', 'container_range'],
+    ['10.208.3.1', '10.208.3.1', 'container_range'],
     ['172.17.0.2', '172.17.0.2', 'container_range'],
     [other, other, 'other_node'],
     ['::FFFF:a00:2', other, 'other_node'],

@@ -38,6 +38,22 @@ describe('reports of instances', () => {
     assert.deepEqual(copied(cluster), [], 'unchanged records are not written');
   });
 
+  test("give a container's address only if it lies in the range of the node, and only for as long as they name it", () => {
+    const { cluster, id, instance } = begin();
+    for (const [address, node] of Object.entries({ '10.208.0.0': 'a', '10.208.64.0': 'b' }))
+      cluster.put('container-range', { address, range: `${address}/18`, node_id: node }, address);
+    confirm(cluster);
+    const after = (address?: string): unknown[] => {
+      report(cluster, id, 'ready', { ...(address !== undefined && { container_address: address }), container_port: 80 });
+      cluster.copyReports();
+      return [instance().container_address, instance().container_port];
+    };
+    for (const refused of ['10.208.64.2', '10.0.0.1', undefined]) {
+      assert.deepEqual(after('10.208.63.2'), ['10.208.63.2', 80]);
+      assert.deepEqual(after(refused), [undefined, undefined]);
+    }
+  });
+
   test('wait until the controller has recorded what a new registration grants', () => {
     const { cluster } = begin();
     const direct = { name: 'web', protocol: 'tcp', ports: { tcp: 22 }, mesh_mode: 'none' } as const;

@@ -47,9 +47,9 @@ export function wireguardRules(state: WireguardState): string {
       ...(isForwarding(state) ? ['ip daddr @nodes accept', `ip daddr ${range} ct direction reply accept`] : []),
       'drop',
     ]),
+    // After the agent's table, which refuses a call at once. That table may be missing.
+    chain('through', 'filter hook forward priority 10', [`iifname ${name} ip saddr @ranges ct mark & ${localMark} == 0 drop`]),
     chain('outgoing', 'filter hook postrouting priority mangle', [
-      // Also while the agent's table is missing.
-      `ip saddr @ranges ct mark & ${localMark} == 0 drop`,
       `oifname ${name} ip daddr @ranges goto to_containers`,
       `oifname ${name} udp sport ${wireguardPort} drop`,
       `oifname ${name} icmp type redirect drop`,

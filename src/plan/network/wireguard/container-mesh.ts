@@ -9,7 +9,7 @@ import { containerMeshOf, isInRange } from '#model/network/wireguard.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { remove } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { assignAddress, type Peers } from './addresses.ts';
+import { assignAddress, byAddress, type Peers } from './addresses.ts';
 import { firstWireguardState, type WireguardState } from './peers.ts';
 
 /** Plans the writes of the peers of existing nodes. */
@@ -17,12 +17,13 @@ export function planContainerMesh({ clusterId, invalid, meta, nodes, peers }: Cl
   if (meta?.record.container_network === undefined || meta.record.network === 'wireguard') return [];
   const range = containerMeshOf(meta.record);
   const unreadable = [...invalid.values()].flatMap(({ ids, kind }) => (kind === 'peer' ? (ids['address'] ?? []) : []));
-  const known: Peers = { valid: [...peers.values()], unreadable };
+  const known: Peers = { valid: [...peers.values()].sort((a, b) => byAddress(a.record, b.record)), unreadable };
   const actions: ClusterAction[] = [];
   const plan = (reason: string, write: RecordWrite): void =>
     void actions.push({ kind: 'peer_write', key: write.key, reason, writes: [write], guards: [] });
   for (const { record: node } of [...nodes.values()].sort((a, b) => (a.key < b.key ? -1 : 1))) {
-    const own = known.valid.find(({ record }) => record.type === 'node' && record.name === node.node_id);
+    const [own, ...more] = known.valid.filter(({ record }) => record.type === 'node' && record.name === node.node_id);
+    for (const entry of more) plan(`the node ${node.node_id} has another peer`, remove(entry));
     const key = node.joined_from === undefined ? node.wireguard?.public_key : undefined;
     // Without a key, another machine may have replaced the one that had it.
     if (range === undefined || key === undefined || (own && !isInRange(range, own.record.address))) {

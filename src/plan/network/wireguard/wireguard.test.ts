@@ -6,6 +6,7 @@ import { memberTroubles } from '#plan/install/wireguard.ts';
 import { assignAddress } from './addresses.ts';
 import {
   allowedAddresses,
+  connectedNodes,
   cutOffFrom,
   firstWireguardState,
   type ObservedPeer,
@@ -13,6 +14,7 @@ import {
   planPeers,
   seenEndpoints,
   withPeers,
+  withRanges,
 } from './peers.ts';
 import { openPorts } from './device-ports.ts';
 import { wireguardRules } from '#plan/network/nftables/wireguard.ts';
@@ -52,6 +54,19 @@ test('a new name gets the lowest free address, a known one keeps its own, and no
 test('a connected node has only its own address and its devices, and the first connected member has the rest', () => {
   assert.deepEqual(allowed(4, 1, 2), { k1: [range], k2: [`${at(2)}/32`, `${at(5)}/32`], k3: [] });
   assert.deepEqual(allowed(4, 2, 3), { k1: [], k2: [range], k3: [`${at(3)}/32`] });
+});
+
+test("a node's containers are behind its own key, also while a member relays for it, and behind no device with its name", () => {
+  const others = ['n1', 'n3', 'laptop', 'deleted'].map((name, at) => ({ node: name, range: `10.208.${at * 64}.0/18`, isDirect: false }));
+  const state = withRanges(stateOf(2), { own: '10.209.0.0/18', others, hasWireguard: true });
+  assert.deepEqual(Object.fromEntries(allowedAddresses(state, connected(1), nowMs)), {
+    k1: [range, '10.208.0.0/18'],
+    k3: ['10.208.64.0/18'],
+    k4: [],
+    k5: [`${at(5)}/32`],
+  });
+  assert.deepEqual(connectedNodes(state, connected(1, 5), nowMs), ['n1']);
+  assert.deepEqual(withRanges(state, { others, hasWireguard: true }), stateOf(2));
 });
 
 test('without a connected member, every path is direct, and no other node becomes a relay', () => {
@@ -126,11 +141,11 @@ test('a new member of the store gets a warning that names the nodes without a di
   assert.deepEqual([troubles(1, 2, 4), memberTroubles(undefined)], [[], []]);
 });
 
-test("on each node, WireGuard's own packets are dropped in the tunnel before any rule accepts them", () => {
+test("on each node, WireGuard's own packets are dropped in the tunnel before any rule for peers accepts them", () => {
   for (const own of [1, 2, 4]) {
     const rules = wireguardRules(stateOf(own));
     assert.match(rules, /iifname "photoncloud0" goto from_peers.*chain from_peers \{\s+udp dport 51830 drop\n/s);
-    assert.match(rules, /hook postrouting [^\n]+\s+oifname "photoncloud0" udp sport 51830 drop\n/);
+    assert.match(rules, /hook postrouting [^\n]+\s+[^\n]+ goto to_containers\s+oifname "photoncloud0" udp sport 51830 drop\n/);
     assert.equal(rules.includes('ip daddr @nodes accept'), own !== 4, 'only members pass packets on');
   }
 });

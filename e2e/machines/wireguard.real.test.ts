@@ -5,7 +5,7 @@ import { setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { inNet } from '#e2e/harness/net.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
-import type { Node, Peer } from '#model/core/generated.ts';
+import type { ContainerRange, Node, Peer } from '#model/core/generated.ts';
 import { defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
 import { type InstalledCluster, installCluster, joinCommand, personOf } from './cluster.ts';
 import { busyboxImage } from './images.ts';
@@ -30,6 +30,8 @@ const connects = async (machine: Machine, host: string, port: number): Promise<b
   (await machine.run(`timeout 3 bash -c '</dev/tcp/${host}/${port}'`)).code === 0;
 const device = '10.212.255.254';
 const allowedOn = (machine: Machine): Promise<string> => machine.must('wg show photoncloud0 allowed-ips');
+const rangeOf = async ({ name }: Machine): Promise<string> =>
+  (await list<ContainerRange>('ranges')).find(({ node_id: id }) => id === name)?.range ?? assert.fail(`${name} has no range`);
 
 /** `web` on node-3, which may call `back` on node-2. */
 function callers(ofWeb: Manifest = {}): Manifest[] {
@@ -133,6 +135,8 @@ test('a call, logs and a volume cross the sites, between two nodes that reach on
   );
   assert.equal(await waitFor('a call', call), 'ok\n');
   assert.doesNotMatch(await allowedOn(far), /10\.212\.0\.2/);
+  const [key, range] = [(await near.must('wg show photoncloud0 public-key')).trim(), await rangeOf(near)];
+  assert.ok((await allowedOn(far)).includes(`${key}\t${range}\n`), 'the relay does not get its containers');
   assert.match(await ctl('logs', 'web'), /behind NAT/);
   assert.match(await ctl('doctor', 'network'), /1380/);
 
@@ -202,6 +206,7 @@ test('the mesh stays while the agent is stopped, and returns after a crash and a
     '/etc/systemd/system/photoncloud-wireguard.service.d/mtu.conf',
     '[Service]\nExecStartPost=ip link set photoncloud0 mtu 1280\n',
   );
+  const range = await rangeOf(near);
   await first.cutPower();
   // node-2 cannot dial the recorded endpoint of node-3, and node-3 does not know that its session has ended.
   await near.cutPower();
@@ -210,6 +215,7 @@ test('the mesh stays while the agent is stopped, and returns after a crash and a
   await far.cutPower();
   await far.boot();
   await waitFor('node-3 to reach node-2', () => connects(far, '10.212.0.2', 22));
+  assert.ok((await allowedOn(far)).includes(range) && (await far.must('ip route show dev photoncloud0')).includes(range));
 
   await first.boot();
   assert.equal(await first.must('systemctl show --value --property=NRestarts photoncloud-chainfire'), '0\n');

@@ -416,6 +416,7 @@ export interface Records {
   CertificateBinding?: CertificateBinding;
   ClientCertificate?: ClientCertificate;
   ClusterMeta?: ClusterMeta;
+  ContainerRange?: ContainerRange;
   Controller?: Controller;
   Credential?: Credential;
   DatabaseChange?: DatabaseChange;
@@ -2183,11 +2184,19 @@ export interface ClusterMeta {
    */
   service_range?: string;
   /**
+   * IPv4 network with a prefix of 8 to 18 bits. Each node gets 16,384 of its addresses for containers, apart from `service_range`, `wireguard_range` and `10.210.0.0/16`. After a change, a node keeps its range if that still lies in it.
+   */
+  container_range?: string;
+  /**
    * How nodes reach each other: at their own addresses, or in a WireGuard mesh. `install --network` sets it; `apply` and `edit` do not change it.
    */
   network?: 'direct' | 'wireguard';
   /**
-   * IPv4 network of the WireGuard mesh, with a prefix of 8 to 28 bits. No machine may use it otherwise. `install` sets it; `apply` and `edit` do not change it.
+   * Whether a cluster with the `network` `direct` has a WireGuard mesh for the calls between containers. `network enable` sets it. With `none`, the nodes remove that mesh again.
+   */
+  container_network?: 'none' | 'wireguard';
+  /**
+   * IPv4 network of the WireGuard mesh, with a prefix of 8 to 28 bits. No machine may use it otherwise. `install` or `network enable` sets it; `apply` and `edit` do not change it.
    */
   wireguard_range?: string;
   operator_networks?: AddressRanges;
@@ -2334,6 +2343,23 @@ export interface BackupSettings {
    * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
    */
   exclude?: string[];
+}
+/**
+ * The addresses of one node's containers: key `ranges/{address}`. The controller gives each node a part of the cluster's `container_range`, and deletes the record after the node. A WireGuard mesh accepts these addresses only from the key of that node.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "ContainerRange".
+ */
+export interface ContainerRange {
+  /**
+   * First address of `range`.
+   */
+  address: string;
+  /**
+   * IPv4 network with a prefix of 18 bits.
+   */
+  range: string;
+  node_id: NodeId;
 }
 /**
  * A live controller: key `controllers/{controller_id}`, bound to its lease.
@@ -3754,6 +3780,7 @@ export interface NodeReport {
   ingress_revision?: number;
   caddy?: NodeCaddy;
   local_names?: LocalNames;
+  wireguard?: NodeWireguard;
   streams?: ServedStreams;
   /**
    * Ids of the root CAs that the node's programs trust; empty if the node is not part of the mesh.
@@ -3932,6 +3959,24 @@ export interface LocalNames {
   problem?: string;
 }
 /**
+ * The node in the WireGuard mesh, as its agent reports.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "node_wireguard".
+ */
+export interface NodeWireguard {
+  /**
+   * As `wg pubkey` prints it.
+   */
+  public_key: string;
+  /**
+   * The nodes with which it has a current handshake.
+   *
+   * @maxItems 256
+   */
+  connected: NodeId[];
+}
+/**
  * The TCP and UDP routes at which the sidecar of the node listens: the service by port, such as `5432/tcp`.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -4085,6 +4130,7 @@ export interface Node {
   ingress_revision?: number;
   caddy?: NodeCaddy;
   local_names?: LocalNames;
+  wireguard?: NodeWireguard;
   streams?: ServedStreams;
   /**
    * Ids of the root CAs that this node's programs trust, as its agent reports; empty if the node is not part of the mesh.
@@ -4359,7 +4405,7 @@ export interface SavedSnapshot2 {
   content: BackupContent;
 }
 /**
- * A node or a person's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins, and deletes it with the node. `peer add` writes that of a device.
+ * A node or a person's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins or, after `network enable`, when a node reports its key, and deletes it with the node. `peer add` writes that of a device.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Peer".

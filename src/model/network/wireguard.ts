@@ -20,7 +20,9 @@ type MeshSettings = Pick<ClusterMeta, 'container_network' | 'network' | 'wiregua
 
 /** Returns the range of a WireGuard mesh that carries only the calls between containers; undefined if the cluster has no such mesh. */
 export function containerMeshOf(meta: MeshSettings | undefined): string | undefined {
-  return meta?.container_network === 'wireguard' && meta.network !== 'wireguard' ? (meta.wireguard_range ?? defaultWireguardRange) : undefined;
+  return meta?.container_network === 'wireguard' && meta.network !== 'wireguard'
+    ? (meta.wireguard_range ?? defaultWireguardRange)
+    : undefined;
 }
 
 /** Returns the range of the cluster's WireGuard mesh of either kind; undefined if it routes no containers between its nodes. */

@@ -4,7 +4,17 @@ import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import { checkHealth, checkManagedOnly, checkUpdate } from '#model/apps/rules.ts';
 import { checkAssignment, checkRun, checkRunSpec } from '#model/apps/run-rules.ts';
 import { checkBackup } from '#model/backups/rules.ts';
-import type { Assignment, ClusterMeta, ContainerRange, Grant, IngressTable, MTLSPolicy, Node, RunSpec, Service } from '#model/core/generated.ts';
+import type {
+  Assignment,
+  ClusterMeta,
+  ContainerRange,
+  Grant,
+  IngressTable,
+  MTLSPolicy,
+  Node,
+  RunSpec,
+  Service,
+} from '#model/core/generated.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import { type Problem, type Refuse, show } from '#model/core/problem.ts';
 import { checkRouteOptions } from '#model/ingress/route-option-rules.ts';

@@ -13,6 +13,7 @@ export { default as call_target } from '#schemas/call-target.json' with { type: 
 export { default as certificate_binding } from '#schemas/certificate-binding.json' with { type: 'json' };
 export { default as client_certificate } from '#schemas/client-certificate.json' with { type: 'json' };
 export { default as cluster_meta } from '#schemas/cluster-meta.json' with { type: 'json' };
+export { default as container_range } from '#schemas/container-range.json' with { type: 'json' };
 export { default as controller } from '#schemas/controller.json' with { type: 'json' };
 export { default as credential } from '#schemas/credential.json' with { type: 'json' };
 export { default as database_change } from '#schemas/database-change.json' with { type: 'json' };

@@ -31,9 +31,13 @@ export interface AddedDevice {
 export async function addDevice(context: OpContext, { name, publicKey }: { name: string; publicKey: string }): Promise<AddedDevice> {
   const range = wireguardRangeOf((await readValid(context, 'cluster', [])).record);
   if (range === undefined)
-    throw new PhotonError('unsupported', 'this cluster has no WireGuard mesh in which its nodes have their addresses, and a device needs one', {
-      next: 'A cluster gets one from: photoncloud-ctl install --network wireguard. To reach one service: photoncloud-ctl port-forward',
-    });
+    throw new PhotonError(
+      'unsupported',
+      'this cluster has no WireGuard mesh in which its nodes have their addresses, and a device needs one',
+      {
+        next: 'A cluster gets one from: photoncloud-ctl install --network wireguard. To reach one service: photoncloud-ctl port-forward',
+      },
+    );
   const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
   const dashboards = apis.filter((api) => isInRange(range, hostsOfUrls([api]).join()));
   const ingress = (await readRecords(context, 'node')).flatMap(({ ip, roles }) => (roles?.includes('ingress') ? [ip] : []));

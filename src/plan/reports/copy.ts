@@ -18,7 +18,14 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
   const seen = observedPart(report);
   const isBack = stage[seen.state] < stage[record.state];
   if (record.state === 'gone' || (isBack && record.state !== 'unhealthy')) return record;
-  const { reason: _reason, reason_code: _code, reason_details: _details, container_address: _address, container_port: _port, ...rest } = record;
+  const {
+    reason: _reason,
+    reason_code: _code,
+    reason_details: _details,
+    container_address: _address,
+    container_port: _port,
+    ...rest
+  } = record;
   // The controller marked it as unhealthy before it was ever ready.
   const next = { ...rest, ...seen, ...withListeningPorts(record, seen.listening_ports), ...(isBack && { state: record.state }) };
   return sameJson(next, record) ? record : next;

@@ -13,7 +13,8 @@ export const tour: Tour = async (ops, context) => {
     ['10.211.0.0/16', /must not overlap/],
     ['10.99.0.1/16', /must be an IPv4 network/],
   ] as const;
-  for (const [range, message] of refusals) await assert.rejects(ops.enableNetwork(context, { range }), { code: 'invalid_argument', message });
+  for (const [range, message] of refusals)
+    await assert.rejects(ops.enableNetwork(context, { range }), { code: 'invalid_argument', message });
 
   const range = '10.99.0.0/16';
   assert.deepEqual(await ops.enableNetwork(context, { range }), { changed: true, since_install: false, range });

@@ -26,7 +26,10 @@ test('by default 52 nodes get a range, none in the pool, among virtual addresses
   const cluster = new ModelCluster();
   for (let at = 0; at < 53; at++) cluster.addNode(`n${at}`);
   const ranges = settle(cluster);
-  assert.deepEqual([ranges['n0'], ranges['n1'], ranges['n8'], ranges['n52']], ['10.208.0.0/18', '10.208.64.0/18', '10.213.0.0/18', undefined]);
+  assert.deepEqual(
+    [ranges['n0'], ranges['n1'], ranges['n8'], ranges['n52']],
+    ['10.208.0.0/18', '10.208.64.0/18', '10.213.0.0/18', undefined],
+  );
   assert.equal(new Set(Object.values(ranges)).size, 52);
   cluster.delete(cluster.key('node', 'n1'));
   const { n1: freed, ...rest } = ranges;

@@ -26,7 +26,13 @@ export function planRanges(tables: ClusterTables): ClusterAction[] {
     const key = keyOf(clusterId, 'node', id);
     if (nodes.has(id) || invalid.has(key)) continue;
     const guards = [{ key, modRevision: 0 }];
-    actions.push({ kind: 'range_write', key: entries[0]?.key ?? key, reason: `the node ${id} is deleted`, writes: entries.map(remove), guards });
+    actions.push({
+      kind: 'range_write',
+      key: entries[0]?.key ?? key,
+      reason: `the node ${id} is deleted`,
+      writes: entries.map(remove),
+      guards,
+    });
   }
   const broken = [...invalid.values()].filter(({ kind }) => kind === 'container-range');
   const taken = new Set([...ranges.keys(), ...broken.map(({ ids }) => ids['address']), ...machineAddressesIn(tables).map(rangeStartOf)]);

@@ -58,7 +58,10 @@ export function routedAddressOf(snapshot: NodeSnapshot, { assignment, memory, un
 }
 
 /** Returns why containers are not routed between this node and others, although it is in a WireGuard mesh. */
-export function routingProblems({ assignments, packetFilter }: NodeSnapshot): Extract<Reason, { code: 'outside_range' | 'range_in_use' }>[] {
+export function routingProblems({
+  assignments,
+  packetFilter,
+}: NodeSnapshot): Extract<Reason, { code: 'outside_range' | 'range_in_use' }>[] {
   if (!packetFilter?.ranges?.hasWireguard) return [];
   const { inUse = [], own } = packetFilter.ranges;
   const outside = (packetFilter.lastNetworks ?? []).filter(

@@ -25,7 +25,12 @@ export function wireguardRules(state: WireguardState): string {
   ];
   return replacement(wireguardTable, [
     set('nodes', 'ipv4_addr', nodes),
-    set('ranges', 'ipv4_addr', routedRanges(state).map((one) => one.range), ' flags interval;'),
+    set(
+      'ranges',
+      'ipv4_addr',
+      routedRanges(state).map((one) => one.range),
+      ' flags interval;',
+    ),
     set('open_tcp', 'inet_service', open.tcp.map(String)),
     set('open_udp', 'inet_service', open.udp.map(String)),
     chain('incoming', 'filter hook prerouting priority mangle', [

@@ -26,7 +26,9 @@ function settle(cluster: ModelCluster): string[] {
     assert.ok(plans < 3, 'the plans end');
     for (const action of planContainerMesh(cluster.tables)) cluster.apply(action);
   }
-  return [...cluster.tables.peers.values()].map(({ record: one }) => `${one.name} ${one.address} ${one.public_key[0]} ${one.endpoint}`).sort();
+  return [...cluster.tables.peers.values()]
+    .map(({ record: one }) => `${one.name} ${one.address} ${one.public_key[0]} ${one.endpoint}`)
+    .sort();
 }
 
 const both = ['a 10.212.0.1 a 192.0.2.1', 'b 10.212.0.2 b 192.0.2.2'];

@@ -53,7 +53,12 @@ function tryToPlace(range: string, known: Peers, { ip, node_id: name }: Node, ke
  * Returns the first state of a node in such a mesh; undefined until the controller has accepted its key. `taken`: another peer has the
  * key, as one may after a restore that has lost this node's record. The node then needs a new one.
  */
-export function stateInContainerMesh(range: string, peers: Peer[], nodeId: string, publicKey: string): WireguardState | 'taken' | undefined {
+export function stateInContainerMesh(
+  range: string,
+  peers: Peer[],
+  nodeId: string,
+  publicKey: string,
+): WireguardState | 'taken' | undefined {
   const listed = peers.find(({ public_key: key }) => key === publicKey);
   if (listed && listed.name !== nodeId) return 'taken';
   if (!listed || !isInRange(range, listed.address)) return undefined;

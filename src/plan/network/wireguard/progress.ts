@@ -15,7 +15,8 @@ export interface MeshProgress {
 export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: string): MeshProgress {
   const node = nodes.get(id)?.record;
   if (!node) return { state: 'done', text: 'is deleted' };
-  if (!liveness.has(id)) return { state: 'waiting', text: 'not connected: its agent does not run', advice: adviceOn('no_agent', { node: id }) };
+  if (!liveness.has(id))
+    return { state: 'waiting', text: 'not connected: its agent does not run', advice: adviceOn('no_agent', { node: id }) };
   const { conditions = [], wireguard } = node;
   const failure = conditions.find(({ type }) => type === 'wireguard_failed');
   if (failure) return { state: 'waiting', text: `not connected: ${failure.message}`, advice: adviceOn('wireguard_failed') };

@@ -167,8 +167,9 @@ export class SnapshotMaker {
 
   async #withLocalCalls(observed: PacketFilterSnapshot, reading: StoreReading): Promise<PacketFilterSnapshot> {
     const { localCalls, localPath, localTargets } = this.#context;
-    localCalls.note(observed);
-    return { ...observed, local: await localTargets.observe(reading, observed), localPath: localPath.observe(observed) };
+    const whole = { ...observed, local: await localTargets.observe(reading, observed), blockedNodes: await localPath.observe() };
+    localCalls.note(whole);
+    return whole;
   }
 
   async #portsInUse(snapshot: NodeSnapshot): Promise<NewPort[]> {

@@ -20,6 +20,7 @@ import type { AgentMetrics } from '#agent/core/metrics.ts';
 import { Marks } from '#agent/volumes/orders/marks.ts';
 import { Orders } from '#agent/volumes/orders/orders.ts';
 import { LocalCalls } from '#agent/network/firewall/local-calls.ts';
+import { LastKnown } from '#agent/network/firewall/last-known.ts';
 import { LocalPath } from '#agent/network/firewall/local-path.ts';
 import { LocalTargets } from '#agent/network/firewall/local-targets.ts';
 import { FilterObserver } from '#agent/network/firewall/observe.ts';
@@ -186,7 +187,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
     localCalls: new LocalCalls(interfaces),
-    localPath: new LocalPath({ ...interfaces, onChange: () => mark('packet-filter') }),
+    localPath: new LocalPath({ ...interfaces, saved: new LastKnown(files, paths.blockedNodes, ['node']), onChange: () => mark('packet-filter') }),
     ranges: new NodeRanges(interfaces, config),
     users: new ServiceUsers({ config, files, path: paths.users, uid }),
     marks: new Marks(files, paths.marks, () => mark('orders')),

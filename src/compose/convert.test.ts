@@ -572,9 +572,9 @@ test('a profile changes no name of another service', () => {
   assert.deepEqual(names(['debug']), ['shop-shop-db', 'shop-db']);
 });
 
-test('containers of a network with IPv6 have it too; fixed addresses are ignored', () => {
+test('containers of a network with IPv6 have it too', () => {
   const yaml = (network: string): string => `services:
-  web: { image: a, expose: [1], networks: { back: , front: { ipv6_address: "fd00::5", ipv4_address: 10.0.0.5 } } }
+  web: { image: a, expose: [1], networks: { back: , front: } }
   db: { image: a, expose: [1], networks: [back] }
   tool: { image: a, expose: [1] }
 networks: { back: , ${network}: { enable_ipv6: true }, old: { enable_ipv6: false } }
@@ -582,11 +582,20 @@ networks: { back: , ${network}: { enable_ipv6: true }, old: { enable_ipv6: false
   const found = (text: string): unknown[] => convert({ 'compose.yaml': text }).services.map(({ run }) => run?.ipv6);
   assert.deepEqual(found(yaml('front')), [true, undefined, undefined]);
   assert.deepEqual(found(yaml('default')), [undefined, undefined, true]);
-  const { lines } = convert({ 'compose.yaml': yaml('front') });
-  assert.deepEqual(
-    lines.map((line) => /networks\S*/.exec(line)?.[0]),
-    ['networks.ipv6_address', 'networks.ipv4_address'],
-  );
+});
+
+test('an ipv4_address is kept in a stack, and a fixed address that cannot work is refused', () => {
+  const outcome = (option: string, network = '{}', stack?: string) => {
+    const text = `services:\n  dns: { image: a, networks: { inner: { ${option} } } }\nnetworks: { inner: ${network} }\n`;
+    const { lines, services } = convert({ 'compose.yaml': text }, stack === undefined ? {} : { stack });
+    return lines.some((line) => line.includes('refused')) ? 'refused' : services[0]?.fixed_addresses;
+  };
+  assert.deepEqual(outcome('ipv4_address: 172.23.0.8', '{}', 'shop'), { shop_inner: '172.23.0.8' });
+  assert.equal(outcome('ipv4_address: ""', '{}', 'shop'), undefined);
+  assert.equal(outcome('ipv4_address: 172.23.0.8'), 'refused');
+  assert.equal(outcome('ipv4_address: 127.0.0.1', '{}', 'shop'), 'refused');
+  assert.equal(outcome('ipv4_address: 192.168.1.8', '{ driver: macvlan }', 'shop'), 'refused');
+  assert.equal(outcome('ipv6_address: "fd00::5"', '{}', 'shop'), 'refused');
 });
 
 test('services that share a network may call each other', () => {

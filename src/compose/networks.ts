@@ -4,7 +4,9 @@ import { composeNetworksOf } from './names.ts';
 import type { Piece, Scope } from './scope.ts';
 
 /** Returns the fields of a record that follow from the service's networks. With `network_mode`, a container joins no network. */
-export function networkFieldsOf({ keys, project }: Scope): Piece {
+export function networkFieldsOf(scope: Scope): Piece {
+  const { keys, project } = scope;
+  const fixed = fixedAddressesOf(scope);
   const declared = fieldsOf(fieldsOf(project.model).get('networks'));
   const joined = composeNetworksOf(keys);
   const has = (option: string) => (name: string) => isOn(fieldsOf(declared.get(name)).get(option));
@@ -12,8 +14,29 @@ export function networkFieldsOf({ keys, project }: Scope): Piece {
   const isDefault = project.stack === undefined || names.join() === `${project.stack}_default`;
   return {
     ...(!isDefault && { networks: names }),
+    ...(fixed.length > 0 && { fixed_addresses: Object.fromEntries(fixed) }),
     run: { ...(joined.some(has('enable_ipv6')) && { ipv6: true }), ...(isInternal({ keys, project }) && { internal: true }) },
   };
+}
+
+/** Returns the `ipv4_address` of the service by network, and refuses a fixed address that it cannot have. */
+function fixedAddressesOf({ keys, project, report }: Scope): [network: string, address: string][] {
+  const declared = fieldsOf(fieldsOf(project.model).get('networks'));
+  return [...fieldsOf(keys.get('networks'))].flatMap(([key, options]): [string, string][] => {
+    const [four, six] = ['ipv4_address', 'ipv6_address'].map((name) => fieldsOf(options).get(name));
+    if (six && textOf(six)) report('refused', six, 'networks.ipv6_address', 'only IPv4 addresses can be fixed; remove it');
+    const [address, driver] = [textOf(four), textOf(fieldsOf(declared.get(key)).get('driver'))];
+    if (!four || address === '') return [];
+    const isOnLan = ['macvlan', 'ipvlan'].includes(driver) && !isOn(fieldsOf(declared.get(key)).get('external'));
+    const refusal = isOnLan
+      ? `a stack creates no ${driver} network; create it with docker network create, and mark it external: true`
+      : project.stack === undefined
+        ? 'only a service of a stack can have a fixed address; add --stack'
+        : undefined;
+    const note = `the stack's services reach it at ${address}, and get its calls from there; the app must listen on 0.0.0.0`;
+    report(refusal ? 'refused' : 'note', four, 'networks.ipv4_address', refusal ?? note);
+    return refusal ? [] : [[dockerName(key, declared.get(key), project.name), address]];
+  });
 }
 
 /** Checks whether all networks of a service are `internal`. */

@@ -72,6 +72,7 @@ const networks: Rule = (part, { project, report, service }) => {
   const name = project.names.get(service) ?? { record: service, aliases: [] };
   for (const network of fieldsOf(part).values()) {
     for (const [key, option] of fieldsOf(network)) {
+      if (key === 'ipv4_address' || key === 'ipv6_address') continue;
       const others = itemsOf(option)
         .map(textOf)
         .filter((alias) => !isReachedAs(name, alias));
@@ -99,7 +100,7 @@ const extraHosts: Rule = (part, { report }) => {
 
 /** Converts `x-photoncloud`: the fields of the record that no other key can set, such as `routes`. */
 const recordFields: Rule = (part, { project, report }) => {
-  const fixed = ['name', 'stack', 'aliases', 'kind', 'ports', 'protocol'];
+  const fixed = ['name', 'stack', 'aliases', 'fixed_addresses', 'kind', 'ports', 'protocol'];
   for (const [name, value] of fieldsOf(part))
     if (fixed.includes(name)) report('refused', value, `x-photoncloud.${name}`, 'it follows from the other keys of the service');
   const { piece, problems } = checkFields(withRecordNames(part, project.names));

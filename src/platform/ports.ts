@@ -4,7 +4,7 @@ import type { CallView } from '#model/network/sidecar-view.ts';
 import type { CaddyFeature, DriverName, Node } from '#model/core/generated.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
 import type { HookTarget, ServedView } from '#plan/core/node/snapshot.ts';
-import type { LocalConnection } from '#plan/network/firewall/local-connections.ts';
+import type { AddressPair, LocalConnection } from '#plan/network/firewall/local-connections.ts';
 import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
 import type { ProbeTarget } from '#plan/apps/health/probing.ts';
@@ -353,14 +353,14 @@ export interface PacketFilter {
   /** Lets Docker's rules pass the calls that the table forwards between bridges. */
   allowLocalCalls(): Promise<void>;
   /**
-   * Sends a test packet from the network of a process to a virtual address, and returns whether the answer of a container has passed the
+   * Sends a test packet from the network of a process to a container, and returns whether its answer has passed the
    * firewall. Undefined if the table was written meanwhile.
    */
   probeLocalCall(pid: number, address: string): Promise<boolean | undefined>;
   /** These calls while they are open, also those of other agents on the machine. */
   localConnections(): Promise<LocalConnection[]>;
-  /** The caller's bridge and the virtual address of those that began in the last minutes, since the table was written. */
-  notedCalls(): Promise<{ bridge: string; address: string }[]>;
+  /** The calls of the last minutes, since the table was written, that it has passed and refused. */
+  notedCalls(): Promise<Record<'passed' | 'refused', AddressPair[]>>;
   /** Resets the TCP connections with these peers, each `ADDRESS:PORT`, in the network of a process. */
   resetConnections(pid: number, peers: readonly string[]): Promise<void>;
   /** Creates these cgroups, and returns all of this agent by name. Fails if rules can't name a cgroup on this machine. */

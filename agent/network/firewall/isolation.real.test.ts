@@ -1,20 +1,14 @@
 // Tests the rules with real packets: a machine with two services, another user, a neighbour on its network, and rules of other programs.
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
+import { createNet, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
 import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
-import type { Dial, Request } from '#agent/network/firewall/testing/peer.ts';
+import { contain, Peer, table } from '#agent/network/firewall/testing/hosts.ts';
 import type { FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
 
 const range = '10.211.0.0/16';
-const table = 'photoncloud_test_node-1';
-const peerProgram = join(import.meta.dirname, 'testing/peer.ts');
 /** Bridges, and the containers on them. */
 const web = {
   bridge: 'br-000000000001',
@@ -55,68 +49,12 @@ const facts: FirewallRules = {
   namesPort: ports.names,
 };
 
-/** A process in a namespace that does what the test asks. */
-class Peer {
-  readonly #child;
-  readonly #lines;
-
-  constructor(netns: string, uid?: number) {
-    const [enter, where] = entering(netns);
-    const args = [where, process.execPath, peerProgram, table, ...(uid === undefined ? [] : [String(uid)])];
-    this.#child = spawn(enter, args, { stdio: ['pipe', 'pipe', 'inherit'] });
-    this.#lines = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]();
-  }
-
-  async ask(request: Request): Promise<unknown> {
-    this.#child.stdin.write(`${JSON.stringify(request)}\n`);
-    const { value: line } = await this.#lines.next();
-    const { error, value } = JSON.parse(String(line)) as { error?: string; value?: unknown };
-    if (error !== undefined) throw new Error(error);
-    return value;
-  }
-
-  /** Programs that it has started. */
-  get children(): number[] {
-    const { pid } = this.#child;
-    return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean).map(Number);
-  }
-
-  kill(): void {
-    this.#child.kill('SIGKILL');
-  }
-
-  dial(host: string, port: number, how: Partial<Dial> = {}): Promise<unknown> {
-    return this.ask({ do: 'dial', to: { host, port, silentMs: patienceMs, ...how } });
-  }
-
-  /** For a connection that may get no answer: dropped packets cause no event to wait for. */
-  knock(host: string, port: number, how: Partial<Dial> = {}): Promise<unknown> {
-    return this.dial(host, port, { silentMs: 700, ...how });
-  }
-}
-
 let net: Net;
 let machine: HostNet;
 let neighbour: HostNet;
 let webHost: HostNet;
 let dbHost: HostNet;
 let peers: Record<'root' | 'web' | 'db' | 'worker' | 'stranger' | 'neighbour', Peer>;
-
-/** Moves the cable of a host from the switch to a bridge of the machine. */
-async function contain(name: string, last: number, { bridge, container, gateway }: typeof web): Promise<HostNet> {
-  const host = await net.addHost(name, last);
-  await inNet(net.switchNs, 'ip', 'link', 'delete', host.port);
-  await inNet(machine.netns, 'ip', 'link', 'add', bridge, 'type', 'bridge');
-  await inNet(machine.netns, 'ip', 'addr', 'add', `${gateway}/26`, 'dev', bridge);
-  await inNet(machine.netns, 'ip', 'link', 'set', bridge, 'up');
-  const namespace = host.netns.split('/').at(-1) ?? '';
-  await inNet(machine.netns, 'ip', 'link', 'add', `v-${name}`, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace);
-  await inNet(machine.netns, 'ip', 'link', 'set', `v-${name}`, 'master', bridge, 'up');
-  await inNet(host.netns, 'ip', 'addr', 'add', `${container}/26`, 'dev', 'eth0');
-  await inNet(host.netns, 'ip', 'link', 'set', 'eth0', 'up');
-  await inNet(host.netns, 'ip', 'route', 'add', 'default', 'via', gateway);
-  return host;
-}
 
 const write = (): Promise<unknown> => peers.root.ask({ do: 'write', rules: facts, range });
 const view = (): Promise<FilterView> => peers.root.ask({ do: 'view', range }) as Promise<FilterView>;
@@ -160,7 +98,7 @@ before(async () => {
     'net.ipv6.conf.all.forwarding=1',
     'net.ipv4.conf.all.route_localnet=1',
   );
-  [webHost, dbHost] = [await contain('web', 13, web), await contain('db', 14, db)];
+  [webHost, dbHost] = [await contain(net, machine, { name: 'web', last: 13, ...web }), await contain(net, machine, { name: 'db', last: 14, ...db })];
   // The neighbour knows the way to everything behind the machine.
   for (const subnet of ['10.210.0.0/16', range]) await inNet(neighbour.netns, 'ip', 'route', 'add', subnet, 'via', machine.ip);
   // Rules like those of Docker and of an operator.

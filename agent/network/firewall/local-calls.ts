@@ -1,15 +1,18 @@
-// Observes the calls that stay in the kernel, for drains and suggested policies, and resets those that the rules refuse.
+// Observes the calls that stay in the kernel, for drains, suggested policies and `why`, and resets those that the rules refuse.
 // Guarantees: a call is remembered for a day, however short it was. A failure here never delays a change of the rules.
 import type { CallView } from '#model/network/sidecar-view.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import { localInbound, mayHaveLocalCalls, refusedConnections, endsCalls } from '#plan/network/firewall/local-calls.ts';
+import { localInbound, mayHaveLocalCalls, refusedConnections, endsCalls, stillRefused } from '#plan/network/firewall/local-calls.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
-import { dayMs, latestCalls } from '#plan/network/policies/seen-calls.ts';
-import { type LocalConnection, withServices } from '#plan/network/firewall/local-connections.ts';
+import { dayMs, latestCalls, mostCalls, type RefusedCall } from '#plan/network/policies/seen-calls.ts';
+import { type AddressPair, type LocalConnection, networkAt } from '#plan/network/firewall/local-connections.ts';
 import type { Clock, Log, PacketFilter } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
+
+/** How long a refused call is reported. */
+const refusedMs = 600_000;
 
 export interface LocalCallsOptions {
   clock: Clock;
@@ -21,8 +24,9 @@ export class LocalCalls implements Part {
   readonly #options: LocalCallsOptions;
   /** Undefined if this machine forwards no calls. */
   #observed: PacketFilterSnapshot | undefined;
-  /** Services by bridge and by virtual address. The rules may still have one that is gone. */
-  #services = new Map<string, string>();
+  /** As when the table was written: a container of a call that the kernel has noted may be gone. */
+  #earlier: PacketFilterSnapshot | undefined;
+  #refused: (AddressPair & { atMs: number })[] = [];
   #seen: CallView[] = [];
   #rules: FirewallRules | undefined;
 
@@ -33,7 +37,6 @@ export class LocalCalls implements Part {
   /** Notes the state of the firewall. Call before the actions of a pass. */
   note(observed: PacketFilterSnapshot): void {
     this.#observed = observed.view.known && observed.view.value.forwarding !== undefined ? observed : undefined;
-    for (const [key, service] of servicesOf(this.#observed)) this.#services.set(key, service);
   }
 
   /** Counts the connections of draining instances, with at most one look at the kernel. The count is undefined if that fails. */
@@ -48,29 +51,26 @@ export class LocalCalls implements Part {
 
   /** Saves the calls that the kernel has noted: a new table has none. */
   async collect(): Promise<void> {
-    const rules = writtenRulesOf({ packetFilter: this.#observed });
-    const mayHaveSet = this.#observed && (!rules || rules.localCalls?.isProven);
-    const noted = mayHaveSet ? await this.#options.packetFilter?.notedCalls().catch(() => undefined) : undefined;
-    this.#remember(
-      (noted ?? []).flatMap(({ address, bridge }) => {
-        const [source, target] = [this.#services.get(bridge), this.#services.get(address)];
-        return source === undefined || target === undefined ? [] : [{ source, target }];
-      }),
-    );
+    const { clock, packetFilter } = this.#options;
+    const noted = this.#observed?.lastNetworks?.length ? await packetFilter?.notedCalls().catch(() => undefined) : undefined;
+    this.#remember(noted?.passed ?? []);
+    const atMs = clock.monotonic();
+    const all = [...this.#refused, ...(noted?.refused ?? []).map((one) => ({ ...one, atMs }))];
+    const latest = new Map(all.map((one) => [`${one.caller} ${one.target}`, one]));
+    this.#refused = [...latest.values()].filter((one) => atMs - one.atMs < refusedMs).slice(-mostCalls);
   }
 
-  /** Returns the callers of the last day. */
-  async seenCalls(): Promise<CallView[]> {
+  /** Returns the callers of the last day, and the calls of the last minutes that the rules still refuse. */
+  async seenCalls(): Promise<{ seen: CallView[]; refused: RefusedCall[] }> {
     await this.collect();
-    this.#services = new Map(servicesOf(this.#observed));
-    if (this.#observed) this.#remember(withServices(this.#observed.lastNetworks ?? [], await this.#connections()));
-    return this.#seen;
+    if (this.#observed) this.#remember(await this.#connections());
+    return { seen: this.#seen, refused: stillRefused(this.#rules, this.#observed?.lastNetworks ?? [], this.#refused) };
   }
 
   follow({ work }: PassResult): void {
     const [previous, rules] = [this.#rules, writtenRulesOf({ packetFilter: this.#observed })];
     if (rules === undefined || rules === previous) return;
-    this.#rules = rules;
+    [this.#rules, this.#earlier] = [rules, this.#observed];
     if (previous && !endsCalls(previous, rules)) return;
     this.#reset(rules, work).catch((err: unknown) =>
       this.#options.log.warn({ err }, 'could not reset refused connections; the rules pass none of their data'),
@@ -89,16 +89,17 @@ export class LocalCalls implements Part {
     return (await this.#options.packetFilter?.localConnections()) ?? [];
   }
 
-  #remember(calls: readonly Pick<CallView, 'source' | 'target'>[]): void {
+  #remember(pairs: readonly AddressPair[]): void {
     const now = this.#options.clock.now();
-    const all = [...this.#seen, ...calls.map(({ source, target }) => ({ source, target, last_seen: now }))];
-    this.#seen = latestCalls(all).filter((one) => now - one.last_seen < dayMs);
+    const views = [this.#earlier, this.#observed];
+    const networks = views.flatMap((one) => one?.lastNetworks ?? []);
+    const services = views.flatMap((one) => [...(one?.local?.services ?? [])]);
+    const elsewhere = new Map(services.flatMap(([service, { instances }]) => instances.map(({ address }) => [address, service])));
+    const calls = pairs.flatMap((pair) => {
+      // As with sidecars, the node of the target reports a call.
+      const [source = elsewhere.get(pair.caller), target] = [pair.caller, pair.target].map((one) => networkAt(networks, one)?.service);
+      return source === undefined || target === undefined ? [] : [{ source, target, last_seen: now }];
+    });
+    this.#seen = latestCalls([...this.#seen, ...calls]).filter((one) => now - one.last_seen < dayMs);
   }
-}
-
-function servicesOf(observed: PacketFilterSnapshot | undefined): [key: string, service: string][] {
-  return [
-    ...(observed?.lastNetworks ?? []).map(({ bridge = '', service }): [string, string] => [bridge, service]),
-    ...[...(observed?.addresses ?? [])].map(([service, address]): [string, string] => [address, service]),
-  ];
 }

@@ -1,65 +1,89 @@
-// Sends test packets on the kernel path between two containers, and keeps what they have shown.
-// Guarantees: no pass waits for a packet. Nothing is sent while no call could take that path.
-import { localProbeOf, type LocalProbe } from '#plan/network/firewall/local-calls.ts';
-import { pathAfter, type PathState, probePauseMs } from '#plan/network/firewall/local-path.ts';
-import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+// Sends test packets on the kernel path to the containers of each node, and keeps what they have shown.
+// Guarantees: no pass waits for a packet. Nothing is sent while no call could take that path. A restarted agent continues with its results.
+import { type LocalProbe, localProbesOf, pathAfter, type PathState, probePauseMs } from '#plan/network/firewall/local-path.ts';
 import type { Clock, Log, PacketFilter, Timer } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
+import type { LastKnown } from './last-known.ts';
 
 export interface LocalPathOptions {
   clock: Clock;
   log: Log;
   packetFilter?: PacketFilter | undefined;
-  /** Called if the path has changed, or if the next packet is due early: start a pass. */
+  /** The nodes whose path is blocked. */
+  saved: LastKnown<{ node: string }>;
+  /** Called if a path has changed, or if the next packet is due early: start a pass. */
   onChange: () => void;
 }
 
+interface Path {
+  state: PathState;
+  /** Infinite while a packet is on its way. */
+  dueMs: number;
+  timer?: Timer;
+}
+
+const newPath = (isBlocked: boolean): Path => ({ state: { isBlocked, doubts: 0, failures: 0 }, dueMs: -Infinity });
+
 export class LocalPath implements Part {
   readonly #options: LocalPathOptions;
-  #state: PathState = { doubts: 0, failures: 0 };
-  /** Infinite while a packet is on its way. */
-  #dueMs = -Infinity;
-  #timer: Timer | undefined;
-  #isClosed = false;
+  /** By node. */
+  readonly #paths = new Map<string, Path>();
+  #blocked: string[] | undefined;
 
   constructor(options: LocalPathOptions) {
     this.#options = options;
   }
 
-  /** Returns the path. A restarted agent continues with that of its table, so that no UDP flow loses packets. */
-  observe({ view }: PacketFilterSnapshot): PacketFilterSnapshot['localPath'] {
-    if (this.#state.path === undefined && view.known && view.value.hadLocalRoutes) this.#state = { ...this.#state, path: 'kernel' };
-    return this.#state.path;
+  /** Returns the nodes to which test packets do not get through, in order. */
+  async observe(): Promise<string[]> {
+    const { saved } = this.#options;
+    if (!this.#blocked) for (const { node } of (await saved.after(undefined)) ?? []) this.#paths.set(node, newPath(true));
+    const blocked = [...this.#paths].flatMap(([node, { state }]) => (state.isBlocked ? [node] : [])).sort();
+    if (this.#blocked && this.#blocked.join() !== blocked.join()) await saved.after(blocked.map((node) => ({ node })));
+    return (this.#blocked = blocked);
   }
 
   follow({ snapshot, work }: PassResult): void {
-    const probe = this.#options.clock.monotonic() >= this.#dueMs && localProbeOf(snapshot, work, this.#state.failures);
-    if (probe) void this.#send(probe);
+    const probes = localProbesOf(snapshot, work, (node) => this.#paths.get(node)?.state.failures ?? 0);
+    // Without test packets, the last result may be outdated. Without Docker, no container is known.
+    for (const node of this.#paths.keys()) if (probes?.has(node) === false && snapshot.networks.known) this.#forget(node);
+    for (const [node, probe] of probes ?? []) {
+      const path = this.#paths.get(node) ?? newPath(false);
+      this.#paths.set(node, path);
+      if (this.#options.clock.monotonic() >= path.dueMs) void this.#send(node, path, probe);
+    }
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
+    for (const { timer } of this.#paths.values()) timer?.cancel();
+    this.#paths.clear();
   }
 
-  async #send(probe: LocalProbe): Promise<void> {
+  #forget(node: string): void {
+    const { state, timer } = this.#paths.get(node) ?? {};
+    timer?.cancel();
+    this.#paths.delete(node);
+    if (state?.isBlocked) this.#options.onChange();
+  }
+
+  async #send(node: string, path: Path, probe: LocalProbe): Promise<void> {
     const { clock, log, onChange, packetFilter } = this.#options;
-    this.#dueMs = Infinity;
+    path.dueMs = Infinity;
     let err: unknown;
     const hasPassed = await packetFilter?.probeLocalCall(probe.pid, probe.address).catch((thrown: unknown) => {
       err = thrown;
       return false;
     });
-    if (this.#isClosed) return;
-    const { path: previous } = this.#state;
-    if (hasPassed !== undefined) this.#state = pathAfter(this.#state, hasPassed);
-    const pauseMs = hasPassed === undefined ? 0 : probePauseMs(this.#state);
-    this.#dueMs = clock.monotonic() + pauseMs;
-    if (hasPassed === undefined || this.#state.doubts > 0) this.#timer = clock.after(pauseMs, onChange);
-    if (this.#state.path === previous) return;
-    const fields = { source: probe.source, target: probe.target };
-    if (hasPassed) log.info(fields, 'a test packet got through: calls on this machine stay in the kernel');
-    else log.warn({ ...fields, err }, 'test packets did not get through: calls on this machine pass the sidecars');
+    if (this.#paths.get(node) !== path) return;
+    const { isBlocked } = path.state;
+    if (hasPassed !== undefined) path.state = pathAfter(path.state, hasPassed);
+    const pauseMs = hasPassed === undefined ? 0 : probePauseMs(path.state);
+    path.dueMs = clock.monotonic() + pauseMs;
+    if (hasPassed === undefined || path.state.doubts > 0) path.timer = clock.after(pauseMs, onChange);
+    if (path.state.isBlocked === isBlocked) return;
+    const fields = { source: probe.source, target: probe.target, target_node: node };
+    if (hasPassed) log.info(fields, 'test packets get through again: calls to the containers of this node stay in the kernel');
+    else log.warn({ ...fields, err }, 'test packets did not get through: calls to the containers of this node pass the sidecars');
     onChange();
   }
 }

@@ -1,91 +1,134 @@
-// Follows in the store which services of this node may call each other in the kernel, and where their instances are ready.
-// Guarantees: only a trusted store changes the result. Nothing is watched on a machine that cannot forward such calls.
+// Follows in the store which services may call each other in the kernel, and where their containers are.
+// Guarantees: only a trusted store changes the result. Nothing is watched on a machine that cannot forward such calls, and without
+// WireGuard only the instances of the services on this node.
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import type { ServiceInstance } from '#model/core/generated.ts';
+import type { CallTarget, ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import { bridgedServices, callersAfter, type CallRules, readyHere } from '#plan/network/firewall/local-targets.ts';
-import type { ByTarget, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { bridgedServices, calledServiceOf, callersAfter, type CallRules } from '#plan/network/firewall/local-targets.ts';
+import type { ByTarget, CalledService, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { NodePorts } from '#platform/ports.ts';
+import type { Change } from '#store/follow.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { Part, StoreReading } from '#agent/core/part.ts';
 
-/** How long the first table waits for the instances, so that a restart of the agent loses no UDP packet. */
+/** How long the first pass waits for the instances. */
 const firstListMs = 1000;
 
 export interface LocalTargetsOptions extends NodePorts {
   onChange: () => void;
 }
 
-interface Watched {
-  mirror: Mirror;
-  /** Undefined while it is unknown. */
-  ready: string[] | undefined;
+/** The records of a service. An unreadable instance is undefined. */
+interface Records {
+  instances: Map<string, ServiceInstance | undefined>;
+  target?: CallTarget | undefined;
 }
+
+interface Watch {
+  mirror: Mirror;
+  records: Map<string, Records>;
+  services: Map<string, CalledService>;
+}
+
+/** Stands for all services. */
+const all = '';
 
 export class LocalTargets implements Part {
   readonly #options: LocalTargetsOptions;
-  readonly #watched = new Map<string, Watched>();
+  /** By service. */
+  readonly #watches = new Map<string, Watch>();
   #callers: ByTarget = new Map();
-  #ready: ByTarget = new Map();
-  #decided: { rules: CallRules; services: string[] } | undefined;
+  #services: ReadonlyMap<string, CalledService> = new Map();
+  #decided: { rules: CallRules; services: { here: string[]; elsewhere: string[] } } | undefined;
+  #hasListed = false;
 
   constructor(options: LocalTargetsOptions) {
     this.#options = options;
   }
 
-  async observe({ callRules: rules, desired }: StoreReading, { view }: PacketFilterSnapshot): Promise<PacketFilterSnapshot['local']> {
+  async observe({ callRules: rules, desired }: StoreReading, { ranges, view }: PacketFilterSnapshot): Promise<PacketFilterSnapshot['local']> {
     if (rules && view.known && view.value.forwarding !== undefined) {
-      const isFirst = this.#decided === undefined;
-      const services = bridgedServices([...desired.assignments, ...desired.leaving]);
-      if (this.#decided?.rules !== rules || !sameJson(this.#decided.services, services))
-        this.#callers = callersAfter(this.#callers, services, rules);
-      this.#decided = { rules, services };
-      this.#watch(services.filter((service) => this.#callers.get(service)?.length));
-      if (isFirst) await this.#listed();
-      this.#ready = new Map([...this.#watched].map(([service, { ready }]) => [service, ready ?? this.#ready.get(service) ?? []]));
+      const here = bridgedServices([...desired.assignments, ...desired.leaving]);
+      // Without WireGuard, the callers decide what to watch. With it, the instances decide who may call.
+      if (!ranges?.hasWireguard) this.#decide(rules, here);
+      this.#watch(ranges?.hasWireguard ? [all] : here.filter((service) => this.#callers.get(service)?.some((one) => one !== service)));
+      if (!this.#hasListed) await this.#awaitLists();
+      const watches = [...this.#watches.values()];
+      const listed = watches.flatMap(({ services }) => [...services]);
+      // An emptied store has no instances before it is found to be untrusted.
+      const kept = [...this.#services].filter(([service]) => listed.length === 0 || here.includes(service));
+      this.#services = new Map([...kept, ...listed]);
+      this.#hasListed ||= watches.every(({ mirror }) => mirror.state() !== 'listing');
+      this.#decide(rules, here);
     }
-    return this.#decided && { callers: this.#callers, ready: this.#ready };
+    return this.#decided && { callers: this.#callers, services: this.#services, isListed: this.#hasListed };
   }
 
   close(): void {
     this.#watch([]);
   }
 
+  #decide(rules: CallRules, here: string[]): void {
+    const remote = this.#watches.has(all) ? [...this.#services].filter(([, { instances }]) => instances.some(({ address }) => address)) : [];
+    const services = { here, elsewhere: remote.map(([service]) => service).sort() };
+    if (this.#decided?.rules !== rules || !sameJson(this.#decided.services, services))
+      this.#callers = callersAfter(this.#callers, services, rules);
+    this.#decided = { rules, services };
+  }
+
   #watch(services: readonly string[]): void {
-    for (const [service, { mirror }] of this.#watched) {
+    for (const [service, { mirror }] of this.#watches) {
       if (services.includes(service)) continue;
       mirror.close();
-      this.#watched.delete(service);
+      this.#watches.delete(service);
     }
-    for (const service of services) if (!this.#watched.has(service)) this.#watched.set(service, this.#open(service));
+    for (const service of services) if (!this.#watches.has(service)) this.#watches.set(service, this.#open(service));
   }
 
-  #open(service: string): Watched {
-    const { clusterId, nodeId, onChange, store } = this.#options;
-    const watched: Watched = { mirror: openMirror(store, [prefixOf(clusterId, 'instance', service)], this.#options), ready: undefined };
-    const records = new Map<string, ServiceInstance | undefined>();
-    watched.mirror.onChange(({ changes }) =>
+  #open(service: string): Watch {
+    const { clusterId, onChange, store } = this.#options;
+    const prefixes =
+      service === all ? [prefixOf(clusterId, 'instance'), prefixOf(clusterId, 'call-target')] : [prefixOf(clusterId, 'instance', service)];
+    const watch: Watch = { mirror: openMirror(store, prefixes, this.#options), records: new Map(), services: new Map() };
+    watch.mirror.onChange(({ changes, relisted }) =>
       retryOnce('record', () => {
-        for (const { key, after } of changes) {
-          const parsed = after && parseEntry(clusterId, after);
-          if (!parsed) records.delete(key);
-          else records.set(key, parsed.ok && parsed.kind === 'instance' ? parsed.entry.record : undefined);
-        }
-        const ready = readyHere(nodeId, [...records.values()])?.sort();
-        if (sameJson(ready, watched.ready)) return;
-        watched.ready = ready;
-        onChange();
+        const touched = new Set(changes.flatMap((change) => this.#note(watch, change) ?? []));
+        if ([...touched].filter((name) => this.#derive(watch, name)).length > 0 || relisted) onChange();
       }),
     );
-    return watched;
+    return watch;
   }
 
-  async #listed(): Promise<void> {
+  /** Notes a changed record, and returns its service. */
+  #note({ records }: Watch, { after, before, key }: Change): string | undefined {
+    const kv = after ?? before;
+    const parsed = kv && parseEntry(this.#options.clusterId, kv);
+    if (!parsed) return undefined;
+    const { kind, ids: { service = '' } } = parsed.ok ? { kind: parsed.kind, ids: parsed.entry.record as { service?: string } } : parsed.invalid;
+    const own: Records = records.get(service) ?? { instances: new Map() };
+    if (kind === 'call-target') own.target = after && parsed.ok && parsed.kind === kind ? parsed.entry.record : undefined;
+    else if (!after) own.instances.delete(key);
+    else own.instances.set(key, parsed.ok && parsed.kind === 'instance' ? parsed.entry.record : undefined);
+    if (own.target || own.instances.size > 0) records.set(service, own);
+    else records.delete(service);
+    return service;
+  }
+
+  /** Updates what the firewall needs of a service, and returns whether that has changed. */
+  #derive({ records, services }: Watch, service: string): boolean {
+    const { instances, target } = records.get(service) ?? {};
+    const [previous, next] = [services.get(service), calledServiceOf(this.#options.nodeId, [...(instances?.values() ?? [])], target)];
+    if (next) services.set(service, next);
+    else services.delete(service);
+    return !sameJson(previous, next);
+  }
+
+  async #awaitLists(): Promise<void> {
     const late = Promise.withResolvers<void>();
     const timer = this.#options.clock.after(firstListMs, late.resolve);
-    await Promise.race([late.promise, Promise.allSettled([...this.#watched.values()].map(({ mirror }) => mirror.ready))]);
+    await Promise.race([late.promise, Promise.allSettled([...this.#watches.values()].map(({ mirror }) => mirror.ready))]);
     timer.cancel();
   }
 }

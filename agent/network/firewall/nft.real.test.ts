@@ -84,20 +84,19 @@ for (const change of [
   });
 }
 
-test("the kernel lists the bridges, the virtual addresses and the path of local calls in a previous agent's table", () => {
-  const route = { address: '10.211.0.1', callers: ['br-1'], ports: [], others: [{ address: '10.210.2.2' }], hasUdp: false };
+test("the kernel lists the bridges and the virtual addresses in a previous agent's table", () => {
   const program = `const { applyRules, listTable } = await import('#platform/system/packet-filter.ts');
     await applyRules(fs.readFileSync(0, 'utf8'));
-    const { bridges, hasLocalRoutes, range } = await listTable('${table}');
-    console.log(bridges.length, bridges.includes('br-1'), hasLocalRoutes, range);`;
+    const { bridges, range } = await listTable('${table}');
+    console.log(bridges.length, bridges.includes('br-1'), range);`;
   const listed = (change: Partial<FirewallRules>): string =>
     execFileSync('unshare', ['--net', process.execPath, '--eval', program], {
       input: tableScript(table, { ...rules, ...change }),
       encoding: 'utf8',
     });
-  assert.equal(listed({ localCalls: { callers: { 'br-2': ['br-1'] }, routes: [route], isProven: true } }), `40 true true ${range}\n`);
-  assert.equal(listed({ range: undefined, bridges: rules.bridges.slice(0, 1) }), '1 true false undefined\n');
-  assert.equal(listed({ bridges: [] }), `0 false false ${range}\n`);
+  assert.equal(listed({}), `40 true ${range}\n`);
+  assert.equal(listed({ range: undefined, bridges: rules.bridges.slice(0, 1) }), '1 true undefined\n');
+  assert.equal(listed({ bridges: [] }), `0 false ${range}\n`);
 });
 
 test('with Podman, a flush is noticed even if the agent writes its table before it reads it', () => {

@@ -1,6 +1,6 @@
 // The agent's table in the packet filter, and the route that makes virtual addresses local.
-// Guarantees: changes only the table of this agent, in one transaction, so that open connections continue, and its one rule in Docker's
-// chain, and restores Docker's chains. A network of this machine is never taken over as virtual addresses.
+// Guarantees: changes only the table of this agent, in one transaction, so that open connections continue, and its two rules among
+// Docker's, and restores Docker's chains. A network of this machine is never taken over as virtual addresses.
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -88,7 +88,6 @@ class NftTable implements PacketFilter {
       isLocal,
       ...(conflict !== undefined && { conflict }),
       ...((await canForward()) ? forwarding && { forwarding } : { cannotForward: true }),
-      ...(!this.#written && listing?.hasLocalRoutes && { hadLocalRoutes: true }),
       ...(this.#isPodman && { hasPodman: true }),
       ...((chain !== this.#dockerChain || this.#isHalfRestored || this.#isPodmanFlushed) && { isDockerFlushed: true }),
       ...(uplinks.length > 0 && { uplinkBridges: uplinks }),
@@ -139,7 +138,7 @@ class NftTable implements PacketFilter {
     return isAnswered || (applying === this.#applying ? false : undefined);
   }
 
-  notedCalls(): Promise<{ bridge: string; address: string }[]> {
+  notedCalls(): ReturnType<PacketFilter['notedCalls']> {
     return listNotedCalls(this.#table);
   }
 

@@ -1,6 +1,7 @@
 // Observes what the rules of the packet filter depend on: the table itself, the users of processes, and the ports for names.
 // Guarantees: once the packet filter has answered, a later failure to read it changes nothing, and no pass waits for it again.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { fixedAddressesIn } from '#plan/network/firewall/fixed-addresses.ts';
 import { withoutDockerChains } from '#plan/network/firewall/local-path.ts';
 import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
@@ -111,6 +112,7 @@ export class FilterObserver implements Part {
       users: await uidsOf(users),
       ...(this.#view.known && { cgroups: await cgroupsOf(packetFilter, cgroups) }),
       addresses: addressesByName(addresses),
+      fixedAddresses: fixedAddressesIn(addresses),
       exactAddresses: addresses.flatMap(({ address, every_port: isExact }) => (isExact ? [address] : [])),
       namesPorts: this.#view.known ? await this.#ports.choose(sidecars, packetFilter) : new Map(),
       isNodeDeleted,

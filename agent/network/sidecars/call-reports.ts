@@ -4,7 +4,7 @@
 import type { BasePorts, SidecarAdmin, Timer } from '#platform/ports.ts';
 import { repeatSpread } from '#platform/time/periodic.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
-import { nextReport } from '#plan/network/policies/seen-calls.ts';
+import { nextReport, type RefusedCall } from '#plan/network/policies/seen-calls.ts';
 import type { Part } from '#agent/core/part.ts';
 import { OwnReport, type OwnReportOptions } from '#agent/core/own-report.ts';
 
@@ -14,8 +14,8 @@ const everyMs = 60_000;
 export interface CallReportsOptions extends BasePorts, OwnReportOptions {
   /** The sidecars that are running now. */
   sidecars: () => Promise<SidecarAdmin[]>;
-  /** The callers whose calls stay in the kernel. */
-  localCalls: () => Promise<CallView[]>;
+  /** The callers whose calls stay in the kernel, and the calls that it has refused. */
+  localCalls: () => Promise<{ seen: CallView[]; refused: RefusedCall[] }>;
 }
 
 /** Asks the sidecars about once a minute. */
@@ -47,6 +47,6 @@ export class CallReports implements Part {
     const answers = await Promise.all((await sidecars()).map((sidecar) => sidecar.seenCalls()));
     const seen = answers.filter((answer) => answer !== undefined);
     if (seen.length < answers.length) return;
-    await this.#record.update((before) => Promise.resolve(nextReport(nodeId, before, [...seen.flat(), ...local], clock.now())));
+    await this.#record.update((before) => Promise.resolve(nextReport(nodeId, before, [...seen.flat(), ...local.seen], clock.now(), local.refused)));
   }
 }

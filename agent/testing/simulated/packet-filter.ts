@@ -81,7 +81,7 @@ export class SimulatedPacketFilter {
       allowLocalCalls: () => pass('allowLocalCalls', () => void (this.forwarding = 'open')),
       probeLocalCall: () => pass('probeLocalCall', () => this.forwarding === 'open'),
       localConnections: () => Promise.resolve([]),
-      notedCalls: () => Promise.resolve([]),
+      notedCalls: () => Promise.resolve({ passed: [], refused: [] }),
       resetConnections: () => Promise.resolve(),
       ensureCgroups: (names) => Promise.resolve(new Map(names.map((name) => [name, { path: name, id: '1' }]))),
       isFree: (port, address = '0.0.0.0') => Promise.resolve(!this.#host.holderOf(address, port)),

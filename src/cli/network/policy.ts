@@ -40,6 +40,11 @@ async function explain(context: Context, source: string, target: string): Promis
   for (const warning of result.warnings) terminal.err(`warning: ${warning}\n`);
 }
 
+const betweenNodes = {
+  wireguard: 'on a direct path, WireGuard encrypts TCP and UDP calls, and the firewalls of both nodes check them; HTTP and gRPC pass the sidecars',
+  sidecars: "calls by name pass the sidecars; a container's address cannot be called without photoncloud-ctl network enable",
+};
+
 function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
   const isAllowed = explanation.access === 'allow';
   const access = `access    ${isAllowed ? 'allowed' : 'denied'} by ${explanation.access_rule}`;
@@ -55,6 +60,7 @@ function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
     `inbound   ${target} accepts ${accepts.join(', ')}`,
     ...(explanation.local ? [`local     ${where}, TCP and UDP calls stay in the kernel and are not encrypted`] : []),
     ...(explanation.local_problem === undefined ? [] : [`local     no; ${explanation.local_problem}`]),
+    ...(explanation.between_nodes ? [`remote    ${betweenNodes[explanation.between_nodes]}`] : []),
     isAllowed || identified ? access : `${access}; with ${speaks} the caller has no identity`,
     ...(enforced ? [] : [`${unenforced}${mode === 'strict' ? ', which strict mode refuses' : ''}`]),
   ];

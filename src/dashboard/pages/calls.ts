@@ -6,6 +6,7 @@ export type Call = ResultOf<'listCalls'>[number];
 const securities: Record<Call['security'], { tone: Tone; label: string }> = {
   mtls: { tone: 'good', label: 'Mutual TLS' },
   local: { tone: 'good', label: 'Within one node' },
+  wireguard: { tone: 'good', label: 'WireGuard' },
   tls: { tone: 'warn', label: 'TLS, no identity' },
   plain: { tone: 'warn', label: 'Plaintext' },
   refused: { tone: 'bad', label: 'Refused' },

@@ -18,6 +18,27 @@ const localCallsObstacles = {
   unsupported: 'the machine lacks the program conntrack, or forwards no packets',
 };
 
+const placeTogether = 'place both services on one node, with the constraint "beside SERVICE" in placement';
+
+/** Why the address of a container cannot be called although the policies allow the call, and what to do. */
+const unroutedCauses = {
+  no_network: {
+    why: 'it is on another machine, and the cluster has no WireGuard network',
+    next: `${placeTogether}, or turn the network on: photoncloud-ctl network enable`,
+  },
+  no_path: {
+    why: 'it is on another machine, to which WireGuard has no direct path',
+    next: `${placeTogether}, or open UDP port ${wireguardPort} between the machines; photoncloud-ctl doctor network tries each path`,
+  },
+  sidecars: {
+    why: 'these calls must pass the sidecars, which know only names',
+    next: 'call the service by its name, or remove what requires the sidecars: a strict policy, mtls_required or traffic.max_requests of the service, or policy.local_calls = false of the node',
+  },
+};
+export type UnroutedCause = keyof typeof unroutedCauses;
+
+const unroutedOf = (cause: unknown) => unroutedCauses[Object.hasOwn(unroutedCauses, String(cause)) ? (cause as UnroutedCause) : 'no_path'];
+
 export const networkReasons = {
   // Virtual addresses and names.
   addresses_used_up: row(
@@ -98,10 +119,21 @@ export const networkReasons = {
     { cause: 'text' },
     ({ cause }) => {
       const text = Object.hasOwn(localCallsObstacles, cause) ? localCallsObstacles[cause as keyof typeof localCallsObstacles] : cause;
-      return `calls between its containers pass the sidecars, which are slower and carry UDP only to declared ports: ${text}`;
+      return `calls between its containers pass the sidecars, which are slower and carry UDP only to declared ports, and calls to their addresses fail: ${text}`;
     },
     (_, { cause }) => `${openKernelPath(cause)}; or, to keep the sidecars, set policy.local_calls = false in the agent's configuration`,
     'notice',
+  ),
+  remote_calls_off: row(
+    { nodes: 'texts' },
+    ({ nodes }) => `calls to the containers of ${nodes.join(', ')} pass the sidecars, and calls to their addresses fail: test packets do not get through`,
+    'check that those nodes run, and that their firewalls forward packets between the interface photoncloud0 and the bridges of Docker',
+    'notice',
+  ),
+  call_unrouted: row(
+    { source: 'text', target: 'text', address: 'text', cause: 'text' },
+    ({ address, cause, source, target }) => `calls of ${source} to ${address}, a container of ${target}, fail: ${unroutedOf(cause).why}`,
+    (_, { cause }) => unroutedOf(cause).next,
   ),
   // Networks and the firewall of a node.
   network_pending: row(

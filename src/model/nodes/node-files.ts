@@ -25,6 +25,7 @@ export function pathsOf(dataDir: string) {
     namesPorts: `${dataDir}/state/names-ports.json`,
     networks: `${dataDir}/state/networks.json`,
     addresses: `${dataDir}/state/addresses.json`,
+    blockedNodes: `${dataDir}/state/blocked-nodes.json`,
     /** What the agent last wrote to each file of `meshConfig`, as `SERVICE.json`. */
     savedMeshConfig: `${dataDir}/state/sidecars`,
     /** The peers of the WireGuard mesh, and the node's private key there. */

@@ -1,14 +1,24 @@
-// Rules for the name, the networks and the aliases of a service in a stack.
+// Rules for the name, the networks, the aliases and the fixed addresses of a service in a stack.
+import { addressKindOf } from '#model/core/address.ts';
+import { joinedNetworksOf } from '#model/network/defaults.ts';
+import { hasEveryPort } from '#model/network/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
-export function checkStack({ aliases, name, networks, stack }: Service, refuse: Refuse): void {
+export function checkStack(service: Service, refuse: Refuse): void {
+  const { aliases, fixed_addresses: fixed = {}, name, networks, stack } = service;
   if (networks && stack === undefined) refuse('$.networks', networks, 'stack', 'connect stacks; set stack, or leave them out');
   if (stack !== undefined && !name.startsWith(`${stack}-`))
     refuse('$.name', name, 'stack', `must start with ${stack}-, because the service belongs to the stack ${stack}; found ${name}`);
   if (aliases && stack === undefined)
     refuse('$.aliases', aliases, 'stack', 'are for the services of the same stack; set stack, or leave them out');
+  for (const [network, address] of Object.entries(fixed)) {
+    const no = (why: string): void => refuse(`$.fixed_addresses.${network}`, address, 'network', why);
+    if (!joinedNetworksOf(service).includes(network)) no('needs a service of a stack that joins this network');
+    else if (addressKindOf(address) !== 'unicast') no('must be an address that a container can have, such as 172.23.0.8');
+    else if (!hasEveryPort({ ...service, kind: 'service' })) no('needs a container with a sidecar and a network of its own');
+  }
 }
 
 /** Checks the name of a stack, and throws `invalid_argument` if it is invalid. */

@@ -13,8 +13,8 @@ import { recordIn } from '#plan/core/entries.ts';
 export interface StackCall {
   source: string;
   target: string;
-  /** `local`: they stay in the kernel of one node. */
-  security: CallExplanation['speaks'] | 'local' | 'refused';
+  /** `local`: they stay in the kernel of one node. `wireguard`: in those of two nodes. */
+  security: CallExplanation['speaks'] | 'local' | 'wireguard' | 'refused';
   /** The rule that decides about access. */
   rule: string;
   /** Only if they are refused: the document for `apply` that allows them. */
@@ -53,7 +53,7 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
 function summarize(call: CallExplanation, isLocal: boolean): StackCall {
   const { source, target, environment, access, access_rule: rule, enforced, speaks } = call;
   if (!enforced) return { source, target, security: 'plain', rule: `${target} has no sidecar` };
-  if (access === 'allow') return { source, target, security: isLocal ? 'local' : speaks, rule };
+  if (access === 'allow') return { source, target, security: isLocal ? 'local' : call.between_nodes === 'wireguard' ? 'wireguard' : speaks, rule };
   // Without a stack, so that the next deployment does not delete it.
   const policy = { policy_id: shortened(`allow-${source}-to-${target}`, 63), environment, source_service: source, target_service: target };
   return { source, target, security: 'refused', rule, allowing: { kind: documentKind('policy'), ...policy, access: 'allow' } };

@@ -2,6 +2,7 @@
 import { targetSpecOf } from '#model/network/call-target.ts';
 import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
+import { wireguardRangeOf } from '#model/network/wireguard.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { ClusterMeta, Node, Service } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
@@ -42,6 +43,8 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
   local_node?: string;
   /** Why such calls pass the sidecars on the node that both services share. */
   local_problem?: string;
+  /** How these calls, and those to the address of a container, go between machines. Absent if they always pass the sidecars. */
+  between_nodes?: 'wireguard' | 'sidecars';
   /** Rules that open the target to callers without an identity. */
   anonymous_openings: { source: string; transports: Resolved['accepts']; rule: string }[];
 }
@@ -98,9 +101,10 @@ export async function explainCall(
     );
   const [from, to] = [calling, found].map(recordIn);
   const local = isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
-  const node = local ? await sharedNode(context, source, target) : undefined;
-  const detour = node?.conditions?.find(({ type }) => type === 'local_calls_off');
-  const isLocal = local && node?.policy?.local_calls !== false && !detour;
+  const network = wireguardRangeOf(meta) === undefined ? 'sidecars' : 'wireguard';
+  const node = local && source !== target ? await sharedNode(context, source, target) : undefined;
+  const detour = node?.conditions?.find(({ reason }) => reason === 'local_calls_off');
+  const isLocal = local && source !== target && node?.policy?.local_calls !== false && !detour;
   const invalid = policies.filter(({ ok }) => !ok).flatMap(keyIdsOf);
   if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
   return {
@@ -118,6 +122,7 @@ export async function explainCall(
     local: isLocal,
     ...(node && isLocal && { local_node: node.node_id }),
     ...(node && detour && { local_problem: `node ${node.node_id}: ${detour.message}` }),
+    ...(local && { between_nodes: network }),
     anonymous_openings: openings,
     warnings,
   };

@@ -76,6 +76,7 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
             read(prefixOf(clusterId, 'policy')),
             read(prefixOf(clusterId, 'service-address')),
             read(prefixOf(clusterId, 'instance')),
+            read(prefixOf(clusterId, 'call-target')),
           ],
         },
         {

@@ -30,7 +30,7 @@ export function isOneOff({ kind, metadata }: Service): boolean {
 
 /** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */
 const longestStart = 44;
-const notInherited = [...serviceOnly, 'aliases', 'databases', 'drain_s', 'traffic', 'schedule', 'udp_ports'];
+const notInherited = [...serviceOnly, 'aliases', 'databases', 'drain_s', 'fixed_addresses', 'traffic', 'schedule', 'udp_ports'];
 const notInheritedOfRun = ['args', 'command', 'host_port', 'image_volumes', 'publish', 'restart_policy', 'tty', 'stdin_open', 'attached'];
 
 function without<T extends object>(record: T, fields: readonly string[]): Partial<T> {

@@ -1,5 +1,6 @@
 // Runs the tools for calls that stay in the kernel: Docker's chain for rules of others, and the table of connections.
-// Guarantees: adds one rule to that chain, which all agents of the machine share, and empty chains. It changes no other rule itself.
+// Guarantees: adds one rule to that chain and one to the table `raw`, which all agents of the machine share, and empty chains. It changes
+// no other rule itself.
 import { access, readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/core/errors.ts';
 import { localMark, type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
@@ -9,7 +10,10 @@ import { succeeds } from '#platform/promises.ts';
 import { runProgram, runTool } from './exec.ts';
 
 const chain = 'DOCKER-USER';
-const rule = `-m connmark --mark ${localMark}/${localMark} -m comment --comment photoncloud -j ACCEPT`;
+const accept = `--mark ${localMark}/${localMark} -m comment --comment photoncloud -j ACCEPT`;
+const rule = `-m connmark ${accept}`;
+/** Before Docker's rules that drop packets to the address of a container. A kernel may lack the table; then Docker has no such rules. */
+const rawRule = (verb: string) => iptables('-t', 'raw', verb, 'PREROUTING', ...`-m mark ${accept}`.split(' '));
 /** Some distributions build their kernel without it. */
 const connectionsFile = '/proc/net/nf_conntrack';
 /** The kernel limits the size of a filter. */
@@ -30,7 +34,7 @@ export async function canForward(): Promise<boolean> {
 export async function readDockerChain(previous: FilterView['forwarding']): Promise<FilterView['forwarding']> {
   const { status, out } = await iptables('-S', chain).catch(() => ({ status: 1, out: '' }));
   if (status !== 0) return status === 1 ? undefined : (previous ?? 'closed');
-  return out.includes(`-A ${chain} ${rule}\n`) ? 'open' : 'closed';
+  return out.includes(`-A ${chain} ${rule}\n`) && (await rawRule('-C')).status !== 1 ? 'open' : 'closed';
 }
 
 /** Whether Docker has rules in iptables. After a restart with running containers, Docker 26 has them without the chain for others. */
@@ -66,10 +70,13 @@ export async function restorePodmanRules(): Promise<void> {
 
 /** An accept in the agent's own table does not override Docker's rules. Before Docker 28, a rule at the end of the chain is never reached. */
 export async function addDockerRule(): Promise<void> {
-  if ((await iptables('-C', chain, ...rule.split(' '))).status === 0) return;
-  const { status, error } = await iptables('-I', chain, ...rule.split(' '));
+  if ((await rawRule('-C')).status === 1) checkAdded('PREROUTING of the table raw', await rawRule('-I'));
+  if ((await iptables('-C', chain, ...rule.split(' '))).status !== 0) checkAdded(chain, await iptables('-I', chain, ...rule.split(' ')));
+}
+
+function checkAdded(where: string, { status, error }: { status: number; error: string }): void {
   if (status !== 0)
-    throw new PhotonError('filter_failed', `could not add a rule to ${chain}: ${error.trim()}`, {
+    throw new PhotonError('filter_failed', `could not add a rule to ${where}: ${error.trim()}`, {
       next: "Calls on this machine pass the sidecars. To keep that, set policy.local_calls = false in the agent's configuration",
     });
 }
@@ -77,6 +84,7 @@ export async function addDockerRule(): Promise<void> {
 /** A missing rule, chain or tool is no error. */
 export async function removeDockerRule(): Promise<void> {
   await succeeds(iptables('-D', chain, ...rule.split(' ')));
+  await succeeds(rawRule('-D'));
 }
 
 /** Of all agents on this machine. Rejects if the machine cannot list them. */

@@ -3,7 +3,8 @@
 import { PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import { tablePrefix } from '#plan/network/firewall/table-names.ts';
-import { answeredSet, seenSet } from '#plan/network/nftables/local-calls.ts';
+import type { AddressPair } from '#plan/network/firewall/local-connections.ts';
+import { answeredSet, notedSets } from '#plan/network/nftables/local-calls.ts';
 import { trustedUsers, rangeChain } from '#plan/network/nftables/table.ts';
 import { afterFailure, type Backoff, crashBackoff } from '#plan/core/backoff.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -32,8 +33,6 @@ export interface ListedTable {
   digest: string;
   /** The bridges that have rules. */
   bridges: unknown[];
-  /** Whether calls between containers stay in the kernel. */
-  hasLocalRoutes: boolean;
   /** The virtual addresses; undefined if names are off. */
   range: string | undefined;
 }
@@ -76,7 +75,6 @@ function listedTableOf(listing: string): ListedTable {
   return {
     digest: sha256Hex(normalized(listing)),
     bridges: setOf('bridges')?.elem ?? [],
-    hasLocalRoutes: setOf(seenSet) !== undefined,
     range: prefix && `${prefix.addr}/${prefix.len}`,
   };
 }
@@ -86,16 +84,18 @@ function normalized(listing: string): string {
   const normalize = (key: string, value: unknown): unknown => {
     if (key === 'handle') return undefined;
     const name = key === 'set' ? (value as { name?: string }).name : undefined;
-    if (name === seenSet || name === answeredSet) return name;
+    if (name === notedSets.passed || name === notedSets.refused || name === answeredSet) return name;
     return (key === 'elem' || key === 'set') && Array.isArray(value) ? value.map((one) => JSON.stringify(one)).sort() : value;
   };
   return JSON.stringify(JSON.parse(listing, normalize));
 }
 
-/** The calls that the kernel has noted in the table; empty if it forwards none. */
-export async function listNotedCalls(table: string): Promise<{ bridge: string; address: string }[]> {
-  const calls = (await listNoted(table, seenSet)) as { concat: [string, string] }[];
-  return calls.map(({ concat: [bridge, address] }) => ({ bridge, address }));
+/** Lists the calls that the kernel has noted in the table. */
+export async function listNotedCalls(table: string): Promise<Record<keyof typeof notedSets, AddressPair[]>> {
+  const pairsIn = async (name: string): Promise<AddressPair[]> =>
+    ((await listNoted(table, name)) as { concat: [string, string] }[]).map(({ concat: [caller, target] }) => ({ caller, target }));
+  const [passed, refused] = await Promise.all([pairsIn(notedSets.passed), pairsIn(notedSets.refused)]);
+  return { passed, refused };
 }
 
 /** Whether the kernel has noted the answer to the test packet with this source port. */

@@ -26,6 +26,8 @@ export type Request =
   /** Returns the senders of all packets that UDP listeners received. */
   | { do: 'heard' }
   | { do: 'view'; range: string }
+  | { do: 'noted' }
+  | { do: 'probe'; pid: number; address: string }
   | { do: 'subscribe' }
   /** Returns how often the packet filter reported a removal since the last request. */
   | { do: 'removals' }
@@ -106,6 +108,10 @@ async function answer(request: Request): Promise<unknown> {
       return say(request.text);
     case 'view':
       return filter.view(request.range);
+    case 'noted':
+      return filter.notedCalls();
+    case 'probe':
+      return filter.probeLocalCall(request.pid, request.address);
     case 'subscribe':
       filter.subscribe(() => removals++);
       return undefined;

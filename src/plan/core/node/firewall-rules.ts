@@ -84,9 +84,8 @@ export interface Destination {
   port?: number;
 }
 
-/** The way from a virtual address to containers. */
+/** The way from the virtual or fixed address of a service to containers. */
 export interface LocalRoute {
-  /** The virtual address. */
   address: string;
   /** Bridges. */
   callers: readonly string[];
@@ -94,17 +93,41 @@ export interface LocalRoute {
   ports: readonly { port: number; to: readonly Destination[] }[];
   /** For all other ports. */
   others: readonly Destination[];
-  /** Whether `others` also get UDP. */
-  hasUdp: boolean;
+  /** Whether `others` also get UDP. TCP calls are then refused if there are no `others`. */
+  isEveryPort: boolean;
 }
 
-/** The calls between bridges that stay in the kernel (ADR 15). */
+/** Calls to other addresses than virtual ones that the sidecar gets. */
+export interface Redirect {
+  addresses: readonly string[];
+  /** Bridges. */
+  callers: readonly string[];
+  /** `to`: the virtual address by which the sidecar knows the service and the port. */
+  ports: readonly Omit<ExtraPort, 'address'>[];
+  /** A virtual address at which the machine refuses all other ports. Without it, those calls go on unchanged. */
+  refusedAt?: string;
+}
+
+/** The allowed calls of one bridge. An open call ends with its entry. */
+export interface BridgeCalls {
+  /** The bridges that may call it. */
+  callers: readonly string[];
+  /** The addresses of containers on other nodes that may call it, and that it may call. */
+  remoteCallers: readonly string[];
+  remoteTargets: string[];
+  /** TCP ports that only the sidecar may call. */
+  sidecarPorts: readonly number[];
+}
+
+/** The calls between containers that stay in the kernel (ADR 15, ADR 30). */
 export interface LocalCallRules {
-  /** The bridges that may call, by the bridge of the target. An open call ends with its entry. */
-  callers: Readonly<Record<string, readonly string[]>>;
-  routes: readonly LocalRoute[];
-  /** Whether calls take the routes. Otherwise only test packets do. */
-  isProven: boolean;
+  bridges: Record<string, BridgeCalls>;
+  /** The addresses of the containers of other nodes, as CIDR. */
+  otherRanges: readonly string[];
+  routes: LocalRoute[];
+  redirects: Redirect[];
+  /** Calls from `sources`, which are addresses or CIDR, arrive at the bridges `targets` from `address`. */
+  fixedSources: readonly { address: string; sources: readonly string[]; targets: readonly string[] }[];
 }
 
 /** Everything in the agent's table. */

@@ -18,8 +18,6 @@ export interface FilterView {
   forwarding?: 'closed' | 'open';
   /** This machine cannot forward such calls, or cannot list them. */
   cannotForward?: boolean;
-  /** The table is that of a previous run of the agent, and keeps calls in the kernel. */
-  hadLocalRoutes?: boolean;
   /** Docker's chains were there, and another program has removed them. */
   isDockerFlushed?: boolean;
   /** Podman runs the containers. It does not separate its networks. */
@@ -66,10 +64,12 @@ export interface PacketFilterSnapshot {
   addresses: ReadonlyMap<string, string>;
   /** Virtual addresses at which only the ports in `addresses` lead to the service. Absent: none. */
   exactAddresses?: readonly string[];
-  /** For calls that stay in the kernel: the allowed callers, and the ready instances if all are on this node. Absent: unknown. */
-  local?: { callers: ByTarget; ready: ByTarget } | undefined;
-  /** The path of these calls, as test packets have shown it. Absent: unknown. */
-  localPath?: 'kernel' | 'sidecars' | undefined;
+  /** Absent: none. */
+  fixedAddresses?: readonly FixedAddress[];
+  /** For calls that stay in the kernel: the allowed callers, and the instances. `isListed`: the store has listed these. Absent: unknown. */
+  local?: { callers: ByTarget; services: ReadonlyMap<string, CalledService>; isListed: boolean } | undefined;
+  /** The nodes, also this one, to whose containers test packets do not get through. Absent: none. */
+  blockedNodes?: readonly string[];
   /** Absent: none. */
   ranges?: ContainerRanges;
   /** Docker's firewall backend is nftables. */
@@ -84,5 +84,42 @@ export interface PacketFilterSnapshot {
   resolvConf: { path: string; text: string | undefined; machine: string | undefined };
 }
 
-/** Service names or instance ids, by the called service. */
+/** Service names, by the called service. */
 export type ByTarget = ReadonlyMap<string, readonly string[]>;
+
+/** The address at which the services `members` reach `service`, and from which they get its calls. */
+export interface FixedAddress {
+  address: string;
+  service: string;
+  members: readonly string[];
+}
+
+/** The ports that a container declares. */
+export interface ContainerPorts {
+  /** Whether its name leads to every port, as in a stack. */
+  isEveryPort: boolean;
+  /** Its main port, and the protocol there. */
+  port: number | undefined;
+  protocol: string | undefined;
+  extra: readonly { port: number; protocol?: string }[];
+}
+
+/** An instance as the store shows it. */
+export interface CalledInstance {
+  id: string;
+  node: string;
+  /** `lost`: its node is, so that only a sidecar should try it. */
+  standing: 'ready' | 'unready' | 'lost' | 'leaving';
+  /** Of its container on another node, if that node routes calls to it. */
+  address?: string;
+  /** With `address`, unless only sidecars may call it. */
+  ports?: ContainerPorts;
+}
+
+/** The instances of a service in the store. */
+export interface CalledService {
+  instances: readonly CalledInstance[];
+  hasUnreadable: boolean;
+  /** Whether callers prefer the instances of their site or their node. */
+  prefersNear: boolean;
+}

@@ -46,6 +46,7 @@ const lasting: ReadonlySet<string> = new Set<ReasonCode>([
   'update_returned',
   'update_skipped',
   'call_denied',
+  'call_unrouted',
   'invalid_record',
 ]);
 

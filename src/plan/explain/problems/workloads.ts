@@ -191,7 +191,7 @@ export function localNameProblems({ all }: ProblemFacts): ClusterProblem[] {
   );
 }
 
-/** Finds the calls that no policy allows. */
+/** Finds the calls that nodes refuse. */
 export function callProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  return deniedCalls(all, nowMs).map((call) => clusterProblemOf(`service/${call.source}`, explain('call_denied', call)));
+  return deniedCalls(all, nowMs).map((call) => clusterProblemOf(`service/${call.source}`, call.reason));
 }

@@ -21,6 +21,10 @@ function findings({ access = '', node = 'node-1', atMs = nowMs }): string[] {
     [keyOf('demo', 'calls', node), reportOf(node)],
   ];
   if (access !== '') records.push([keyOf('demo', 'policy', 'p'), policy]);
+  return findingsOf(records, atMs);
+}
+
+function findingsOf(records: [string, object][], atMs = nowMs): string[] {
   const all = records.flatMap(
     ([key, record]) => parseEntry('demo', { key, value: JSON.stringify(record), modRevision: 1, createRevision: 1, lease: '0' }) ?? [],
   );
@@ -42,4 +46,28 @@ test('a refused call is reported at once, also of a known caller, and gets no su
   assert.equal(nextReport('node-1', allowed, [{ ...call, denied: true }], nowMs)?.calls.length, 2);
   const facts = { nowMs, policies: [], reports: [reportOf('node-1')], services: new Set(['web', 'db']), places: new Map() };
   assert.deepEqual(suggestPolicies({ ...facts, environment: 'prod' }).policies, []);
+});
+
+test("a refused call to a container's address is reported with its cause", () => {
+  const causeOf = (cluster: object, db: object = {}, node = 'node-1'): string | undefined => {
+    const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z', ...cluster };
+    const instance = (service: string, id: string, address: string): [string, object] => [
+      keyOf('demo', 'instance', service, `${service}-0`),
+      { instance_id: `${service}-0`, service, node_id: id, ip: '10.0.0.1', port: 5432, state: 'ready', container_address: address },
+    ];
+    const report = nextReport(node, undefined, [], nowMs, [{ source: 'web', address: '10.213.0.2' }]) ?? assert.fail();
+    assert.equal(nextReport(node, report, [], nowMs)?.node_id, node, 'its end is reported');
+    return findingsOf([
+      [keyOf('demo', 'cluster'), meta],
+      [keyOf('demo', 'service', 'db'), { name: 'db', protocol: 'tcp', ports: { tcp: 80 }, ...db }],
+      instance('web', 'node-1', '10.210.0.2'),
+      instance('db', 'node-2', '10.213.0.2'),
+      [keyOf('demo', 'calls', node), report],
+    ]).find((line) => line.startsWith('service/web: ') && line.includes('calls'));
+  };
+  assert.match(causeOf({}) ?? '', /calls of web to 10.213.0.2, a container of db, fail: .* no WireGuard network/);
+  assert.match(causeOf({ network: 'wireguard' }) ?? '', /no direct path/);
+  assert.match(causeOf({}, { mtls_required: true }) ?? '', /must pass the sidecars/);
+  assert.match(causeOf({ mesh_access: 'deny' }) ?? '', /no policy allows them/);
+  assert.equal(causeOf({}, {}, 'node-3'), undefined);
 });

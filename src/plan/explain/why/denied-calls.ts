@@ -1,32 +1,52 @@
-// Finds recent calls that failed because no policy allows them. A TCP caller sees only a reset.
-// Guarantees: pure. A call counts only while no policy decides about it, and only if the node that reports it runs the called service.
+// Finds recent calls that failed because no policy allows them, or because a container's address cannot be called. A TCP caller sees only
+// a reset.
+// Guarantees: pure. A denied call counts only while no policy decides about it. A report counts only if its node runs one of the services.
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { explain, type Explained } from '#model/explain/reasons.ts';
+import type { UnroutedCause } from '#model/network/reasons.ts';
+import { wireguardRangeOf } from '#model/network/wireguard.ts';
 import { decideAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { mayCallLocally, needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
 
-/** Calls between two services. `node`: one that has refused them. */
+/** Calls between two services that a node has refused. */
 export interface DeniedCall {
   source: string;
   target: string;
-  node: string;
+  reason: Explained;
 }
 
-/** Returns the recent calls that no policy allows, one for each pair of existing services. */
+/** Returns the recent refused calls, one for each pair of existing services. */
 export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
   const [meta] = validRecordsOf(all, 'cluster');
   if (!meta) return [];
   const query = { environment: meta.environment, meshAccess: meshAccessOf(meta), policies: validRecordsOf(all, 'policy') };
-  const services = byId(all, 'service');
-  const places = new Set(validRecordsOf(all, 'instance').map(({ node_id: node, service }) => `${node}/${service}`));
+  const [services, nodes, instances] = [byId(all, 'service'), byId(all, 'node'), validRecordsOf(all, 'instance')];
+  const places = new Set(instances.map(({ node_id: node, service }) => `${node}/${service}`));
+  const containers = new Map(instances.map((one) => [one.container_address, one]));
   const found = new Map<string, DeniedCall>();
-  for (const { node_id: node, calls } of validRecordsOf(all, 'calls')) {
+  const add = (source: string, target: string, reason: Explained) => found.set(`${source} ${target}`, { source, target, reason });
+  /** Adds the call if no policy decides about it, and returns whether it is denied. */
+  const addIfDenied = (source: string, target: string, node: string): boolean => {
+    const { allowed, rule } = decideAccess({ ...query, target }, source);
+    if (!allowed && rule.from === 'mesh_access') add(source, target, explain('call_denied', { source, target, node }));
+    return !allowed;
+  };
+  for (const { node_id: node, calls, refused = [] } of validRecordsOf(all, 'calls')) {
     for (const { denied, last_seen: last, source, target } of calls) {
       // While the calls continue, the node renews their time within `silentMs`.
-      if (!denied || nowMs - (parseTimestamp(last) ?? 0) > silentMs || !services.has(source) || !places.has(`${node}/${target}`)) continue;
-      const { allowed, rule } = decideAccess({ ...query, target }, source);
-      if (!allowed && rule.from === 'mesh_access') found.set(`${source} ${target}`, { source, target, node });
+      const isRecent = nowMs - (parseTimestamp(last) ?? 0) <= silentMs;
+      if (denied && isRecent && services.has(source) && places.has(`${node}/${target}`)) addIfDenied(source, target, node);
+    }
+    for (const { address, source } of refused) {
+      const { node_id: other, service: target = '' } = containers.get(address) ?? {};
+      const called = services.get(target);
+      if (!called || !places.has(`${node}/${source}`) || addIfDenied(source, target, node)) continue;
+      const isProxied = needsSidecars(called) || !mayCallLocally({ ...query, target }, source) || nodes.get(node)?.policy?.local_calls === false;
+      const cause: UnroutedCause = isProxied ? 'sidecars' : wireguardRangeOf(meta) === undefined ? 'no_network' : 'no_path';
+      if (isProxied || other !== node) add(source, target, explain('call_unrouted', { source, target, address, cause }));
     }
   }
   return [...found.values()];

@@ -1,21 +1,23 @@
-// e2e/machines/local-calls.real.test.ts tests the rules with packets.
+// agent/network/firewall/calls.real.test.ts and e2e/machines/local-calls.real.test.ts test the rules with packets.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Assignment, MTLSPolicy, ServiceInstance } from '#model/core/generated.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { assignment, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { parseLocalConnections } from './local-connections.ts';
-import { localInbound, localProbeOf, endsCalls } from './local-calls.ts';
-import { localCallsProblem, pathAfter, type PathState, withoutDockerChains } from './local-path.ts';
-import { callersAfter, type CallRules, readyHere } from './local-targets.ts';
+import { localInbound, endsCalls, refusedConnections, stillRefused } from './local-calls.ts';
+import { localCallsProblem, localProbesOf, pathAfter, type PathState, withoutDockerChains } from './local-path.ts';
+import { calledServiceOf, callersAfter, type CallRules } from './local-targets.ts';
 import { planPacketFilter } from './updates.ts';
-import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { fixedAddressesIn } from './fixed-addresses.ts';
+import type { CalledInstance, CalledService, FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 
 const planFilter = (snapshot: NodeSnapshot) => planPacketFilter(snapshot, localInstancesOf(snapshot));
-const probeOf = (snapshot: NodeSnapshot, turn: number) => localProbeOf(snapshot, localInstancesOf(snapshot), turn);
+const probeOf = (snapshot: NodeSnapshot, turn: number) => localProbesOf(snapshot, localInstancesOf(snapshot), () => turn)?.get(nodeId);
+const { nodeId } = nodeState();
 
 const address = '10.210.0.66';
 const networks = [
@@ -23,10 +25,22 @@ const networks = [
   { name: 'db', service: 'db', bridge: 'br-db', subnet: '10.210.0.64/26', gateway: '10.210.0.65' },
 ];
 const db = (change: Partial<Assignment> = {}): Assignment => assignment('db-0', { service: 'db', protocol: 'tcp', ...change });
-const local = (ready: string[]): PacketFilterSnapshot['local'] => ({
-  callers: new Map([['db', ['web']]]),
-  ready: new Map([['db', ready]]),
+const here = (id: string, standing: CalledInstance['standing'] = 'ready'): CalledInstance => ({ id, node: nodeId, standing });
+const tcp = { isEveryPort: false, protocol: 'tcp', port: 5432, extra: [] };
+const remote = '10.213.0.2';
+const away = (change: Partial<CalledInstance> = {}): CalledInstance => ({ ...here('db-1'), node: 'other', address: remote, ports: tcp, ...change });
+const called = (instances: CalledInstance[], change: Partial<CalledService> = {}): CalledService => ({
+  instances,
+  hasUnreadable: false,
+  prefersNear: false,
+  ...change,
 });
+const local = (instances: CalledInstance[], change: Partial<CalledService> = {}): NonNullable<PacketFilterSnapshot['local']> => ({
+  callers: new Map([['db', ['web']]]),
+  services: new Map([['db', called(instances, change)]]),
+  isListed: true,
+});
+const ranges = (isDirect = true) => ({ own: '10.210.0.0/19', others: [{ node: 'other', range: '10.213.0.0/19', isDirect }], hasWireguard: true });
 
 /** `web` may call `db`, whose only instance is ready here. */
 function node(
@@ -47,8 +61,7 @@ function node(
       caddy: {},
       users: new Map(),
       addresses: new Map([['db', '10.211.0.7']]),
-      local: local(['db-0']),
-      localPath: 'kernel',
+      local: local([here('db-0')]),
       lastNetworks: networks,
       namesPorts: new Map([['mesh-agent', 15_001]]),
       isNodeDeleted: false,
@@ -65,7 +78,7 @@ const rulesOf = (snapshot: NodeSnapshot): FirewallRules =>
 
 function wayOf(snapshot: NodeSnapshot): string {
   const script = tableScript('t', rulesOf(snapshot));
-  const isAllowed = script.includes('"br-web" . "br-db"');
+  const isAllowed = script.includes('"br-db" . "br-web"');
   assert.equal(endsCalls(rulesOf(node()), rulesOf(snapshot)), !isAllowed);
   return `${script.includes(`dnat ip to ${address}`) ? 'kernel' : 'sidecar'}, open calls ${isAllowed ? 'continue' : 'end'}`;
 }
@@ -77,14 +90,15 @@ test('a call stays in the kernel only if everything about its target is known; o
   assert.equal(wayOf(node()), 'kernel, open calls continue');
   assert.equal(wayOf(node({ engines: { docker: { known: false, reason: 'it restarts' } } })), 'kernel, open calls continue');
   const toSidecar = {
-    'instances elsewhere': node({}, { local: local([]) }),
-    'a ready instance without an assignment': node({}, { local: local(['db-0', 'db-1']) }),
+    'an instance on a node without WireGuard': node({}, { local: local([here('db-0'), away()]) }),
+    'an unreadable instance': node({}, { local: local([here('db-0')], { hasUnreadable: true }) }),
+    'no ready instance': node({}, { local: local([here('db-0', 'unready')]) }),
+    'a ready instance without an assignment': node({}, { local: local([here('db-0'), here('db-1')]) }),
     'a crash': node({ engines: exited }),
     'a drain': withDb({ desired: 'draining' }),
     HTTP: withDb({ protocol: 'http' }),
     "no rule in Docker's chain": node({}, {}, { forwarding: 'closed' }),
-    'no test packet yet': node({}, { localPath: undefined }),
-    'lost test packets': node({}, { localPath: 'sidecars' }),
+    'lost test packets': node({}, { blockedNodes: [nodeId] }),
     'no virtual address': node({}, { addresses: new Map() }),
   };
   for (const [why, snapshot] of Object.entries(toSidecar)) assert.equal(wayOf(snapshot), 'sidecar, open calls continue', why);
@@ -97,13 +111,13 @@ test('a call stays in the kernel only if everything about its target is known; o
   for (const [why, snapshot] of Object.entries(ending)) assert.equal(wayOf(snapshot), 'sidecar, open calls end', why);
 });
 
-test('the first test packet that passes opens the kernel path; any other change needs three results in a row', () => {
+test('calls take the kernel path at first, and a change needs three results in a row', () => {
   const paths = (results: string): string => {
-    let state: PathState = { doubts: 0, failures: 0 };
-    return results.replaceAll(/./g, (result) => (state = pathAfter(state, result === '+')).path?.[0] ?? '?');
+    let state: PathState = { isBlocked: false, doubts: 0, failures: 0 };
+    return results.replaceAll(/./g, (result) => ((state = pathAfter(state, result === '+')).isBlocked ? 's' : 'k'));
   };
-  assert.equal(paths('--+--+--+'), '??kkkkkkk');
-  assert.equal(paths('---++-+++---'), '??sssssskkks');
+  assert.equal(paths('--+--+--+'), 'kkkkkkkkk');
+  assert.equal(paths('---++-+++---'), 'kksssssskkks');
 });
 
 test('test packets go from a running caller, take turns, and continue while calls pass the sidecars', () => {
@@ -116,13 +130,15 @@ test('test packets go from a running caller, take turns, and continue while call
     };
     return node(change, filter, { table: 'current', written: { rules: rulesOf(node(change, filter)) } });
   };
-  const blocked = running(['web-0'], { localPath: 'sidecars' });
-  assert.deepEqual(probeOf(blocked, 0), { source: 'web', target: 'db', pid: 10, address: '10.211.0.7' });
+  const blocked = running(['web-0'], { blockedNodes: [nodeId] });
+  assert.deepEqual(probeOf(blocked, 0), { source: 'web', target: 'db', pid: 10, address });
   assert.deepEqual(localCallsProblem(blocked)?.details, { cause: 'dropped' });
   assert.equal(localCallsProblem(running(['web-0'])), undefined);
   assert.deepEqual(new Set([0, 1, 2].map((turn) => probeOf(running(['web-0', 'web-1']), turn)?.pid)), new Set([10, 11]));
   assert.equal(probeOf(running([]), 0), undefined);
-  assert.equal(probeOf(running(['web-0'], { local: local([]) }), 0), undefined);
+  const apart = running(['web-0'], { local: local([away()]), ranges: ranges(), blockedNodes: ['other'] });
+  assert.equal(localProbesOf(apart, localInstancesOf(apart), () => 0)?.get('other')?.address, remote);
+  assert.deepEqual(localCallsProblem(apart)?.details, { nodes: ['other'] });
 });
 
 test("Docker's chains are neither changed nor restored if its backend is nftables, or while it does not answer", () => {
@@ -153,7 +169,9 @@ test('the kernel allows no caller that the sidecars refuse, and none for which a
     const whole = policies.map((one, at) => ({ policy_id: `p${at}`, source_service: 'web', target_service: 'db', ...one }));
     const rules = { environment: 'prod', meshAccess: 'allow', hasUnknown: false, ...change } as const;
     const all = whole.map((one): MTLSPolicy => ({ ...one, environment: rules.environment }));
-    return callersAfter(new Map([['db', previous]]), ['cron', 'db', 'web'], { ...rules, policies: all }).get('db');
+    const found = callersAfter(new Map([['db', previous]]), { here: ['db', 'web'], elsewhere: ['cron'] }, { ...rules, policies: all });
+    assert.ok(!found.get('cron')?.includes('cron'), 'a pair of other nodes');
+    return found.get('db')?.filter((source) => source !== 'db');
   };
   assert.deepEqual(callers([]), ['cron', 'web']);
   assert.deepEqual(callers([{ access: 'deny' }]), ['cron']);
@@ -165,21 +183,74 @@ test('the kernel allows no caller that the sidecars refuse, and none for which a
   assert.deepEqual(callers([{ access: 'deny' }], { hasUnknown: true }, ['web']), []);
 });
 
-test('a ready instance elsewhere, or an unreadable one, leaves all calls to the sidecar', () => {
-  const instance = (id: string, nodeId: string, state: ServiceInstance['state'] = 'ready'): ServiceInstance => ({
-    instance_id: id,
-    service: 'db',
-    node_id: nodeId,
-    ip: '10.0.0.1',
-    port: 1,
-    state,
-  });
-  const here = instance('db-0', 'a');
-  assert.deepEqual(readyHere('a', [here, instance('db-1', 'b', 'starting')]), ['db-0']);
-  assert.deepEqual(readyHere('a', [here, instance('db-1', 'b')]), []);
-  assert.deepEqual(readyHere('b', [here]), []);
-  assert.deepEqual(readyHere('a', [here, undefined]), []);
-  assert.equal(readyHere('a', []), undefined);
+test('a container on another node has ports only if its service is known, and needs no sidecars', () => {
+  const record = { instance_id: 'db-1', service: 'db', node_id: 'other', ip: '10.0.0.1', port: 1, state: 'ready' } as const;
+  const routed: ServiceInstance = { ...record, container_address: remote, container_port: 5432 };
+  const spec = { protocol: 'tcp', ports: {} } as const;
+  assert.deepEqual(calledServiceOf(nodeId, [routed, { ...routed, state: 'gone' }], { spec }), called([away()]));
+  for (const target of [{}, { spec: { ...spec, mtls_required: true } }] as const)
+    assert.equal(calledServiceOf(nodeId, [routed], target)?.instances[0]?.ports, undefined);
+  assert.equal(calledServiceOf(nodeId, [{ ...routed, state: 'unhealthy', reason_code: 'node_lost' }])?.instances[0]?.standing, 'lost');
+  assert.equal(calledServiceOf(nodeId, [record, undefined])?.hasUnreadable, true);
+  assert.equal(calledServiceOf(nodeId, []), undefined);
+});
+
+test("a name leads to another node only over a direct path, from and to addresses in the nodes' own ranges", () => {
+  const ways = (filter: Partial<PacketFilterSnapshot>): string => {
+    const { bridges, routes } = rulesOf(node({}, { local: local([here('db-0'), away()]), ranges: ranges(), ...filter })).localCalls ?? assert.fail();
+    return `name: ${routes.flatMap(({ others }) => others.map((to) => to.address)).join()}; address: ${bridges['br-web']?.remoteTargets.join() ?? ''}`;
+  };
+  assert.equal(ways({}), `name: ${address},${remote}; address: ${remote}`);
+  assert.equal(ways({ blockedNodes: ['other'] }), `name: ; address: ${remote}`);
+  assert.equal(ways({ local: local([here('db-0'), away()], { prefersNear: true }) }), `name: ; address: ${remote}`);
+  assert.equal(ways({ ranges: ranges(false) }), 'name: ; address: ');
+  assert.equal(ways({ ranges: { ...ranges(), own: '10.214.0.0/19' } }), 'name: ; address: ');
+  assert.equal(ways({ local: local([away({ address: '10.210.0.2' })]) }), 'name: ; address: ');
+});
+
+test('a call from another node ends with its permission, and a restarted agent keeps the table until it knows the instances', () => {
+  const withCaller = { ...local([here('db-0')]), services: new Map([['web', called([away({ id: 'web-1' })])]]) };
+  const [allowing, denying] = [withCaller, { ...withCaller, callers: new Map() }].map((one) => rulesOf(node({}, { local: one, ranges: ranges() })));
+  assert.ok(allowing && denying && endsCalls(allowing, rulesOf(node())));
+  const work = localInstancesOf(node({ engines: { docker: { known: true, value: [unit('db-0', { address, pid: 9 }, 'db')] } } }));
+  const connection = { protocol: 'tcp', caller: remote, target: address, callerPort: 1, targetPort: 2, peer: `${remote}:1` } as const;
+  assert.deepEqual([...refusedConnections({ networks, rules: allowing, work }, [connection])], []);
+  assert.deepEqual([...refusedConnections({ networks, rules: denying, work }, [connection])], [[9, [connection.peer]]]);
+  assert.deepEqual(planFilter(node({}, { local: { ...withCaller, isListed: false } }, { table: 'changed' })).actions, []);
+});
+
+test('in a stack without a ready instance, a name leads to the running container, or is refused: never to the sidecar', () => {
+  const assignments = [assignment('web-0'), db({ mesh: { ...db().mesh, every_port: true } })];
+  const scriptOf = (change: Partial<NodeSnapshot>) =>
+    tableScript('t', rulesOf(node({ assignments, ...change }, { local: local([here('db-0', 'unready')]) })));
+  assert.ok(scriptOf({}).includes(`dnat ip to ${address}`));
+  assert.ok(scriptOf({ engines: exited }).includes('dnat ip to 10.211.0.7:0'));
+});
+
+test('only the sidecar reaches a port for HTTP, and gets the calls to it at the address of a container', () => {
+  const { bridges, redirects } = rulesOf(withDb({ protocol: 'http' })).localCalls ?? assert.fail();
+  const port = db().app?.container_port;
+  assert.deepEqual(bridges['br-db']?.sidecarPorts, [port]);
+  assert.deepEqual(redirects, [{ addresses: [address], callers: ['br-web'], ports: [{ port, to: '10.211.0.7' }] }]);
+});
+
+test('only the own stack notices a fixed address', () => {
+  const rulesWith = (stack: string) => {
+    const fixedAddresses = fixedAddressesIn([
+      { address: '10.211.0.7', service: 'db', stack: 'shop', networks: ['shared'], fixed_addresses: { shared: '8.8.8.8' } },
+      { address: '10.211.0.8', service: 'web', stack, networks: ['shared'] },
+    ]);
+    const { fixedSources, redirects, routes } = rulesOf(node({}, { fixedAddresses })).localCalls ?? assert.fail();
+    return [routes.find((one) => one.address === '8.8.8.8')?.callers, redirects[0]?.callers, fixedSources[0]?.targets];
+  };
+  assert.deepEqual(rulesWith('shop'), [['br-web'], ['br-db', 'br-web'], ['br-db', 'br-web']]);
+  assert.deepEqual(rulesWith('blog'), [undefined, ['br-db'], ['br-db']]);
+});
+
+test('a refused call is reported only while the rules refuse it', () => {
+  const noted = [address, remote].map((target) => ({ caller: '10.210.0.2', target }));
+  assert.deepEqual(stillRefused(rulesOf(node()), networks, noted), [{ source: 'web', address: remote }]);
+  assert.deepEqual(stillRefused(rulesOf(node({}, { local: local([away()]), ranges: ranges() })), networks, noted), []);
 });
 
 test('a drain counts the open TCP connections of both listings, and one while the rules lead to the instance', () => {

@@ -1,15 +1,18 @@
-// Plans which calls between containers of this node stay in the kernel, and which open ones end. Pure.
-// Guarantees: if anything about a target is unknown, new calls go to the sidecar. An open call continues while the policies allow it, also
-// if its target drains or gets instances elsewhere.
-import { driversThat, appAbilitiesOf } from '#model/core/drivers.ts';
-import type { Assignment } from '#model/core/generated.ts';
-import { isEnding, type LocalInstance } from '#plan/core/node/local-instance.ts';
-import { needsMesh } from '#plan/network/addresses/service-addresses.ts';
+// Plans which calls between containers stay in the kernel, on this node and over WireGuard, and which open ones end. Pure.
+// Guarantees: if anything about a target is unknown, new calls to its name go to the sidecar. An open call continues while the policies
+// allow it, also if its target drains or gets instances elsewhere. No call reaches a port for HTTP or gRPC past the sidecars.
+import { calledName } from '#model/core/address.ts';
+import { driversThat } from '#model/core/drivers.ts';
+import { isInRange } from '#model/network/wireguard.ts';
+import type { RefusedCall } from '#plan/network/policies/seen-calls.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { type NodeAction, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
-import { type LocalConnection, networkAt } from './local-connections.ts';
+import { type AddressPair, type LocalConnection, networkAt } from './local-connections.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
-import type { Destination, LocalRoute, FirewallRules, LocalCallRules } from '#plan/core/node/firewall-rules.ts';
-import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { BridgeCalls, Destination, LocalRoute, FirewallRules, LocalCallRules } from '#plan/core/node/firewall-rules.ts';
+import type { ContainerPorts, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { type Container, containerPortsOf, containersElsewhere, containersHere, namedContainers, type ServiceHere } from './containers.ts';
+import { withFixedAddresses } from './fixed-addresses.ts';
 
 /** Plans to restore Docker's chains, and to let its rules pass calls between bridges, before the first container starts. */
 export function planDockerRule({ engines, packetFilter, policy, trustLevel }: NodeSnapshot): NodeAction[] {
@@ -22,136 +25,99 @@ export function planDockerRule({ engines, packetFilter, policy, trustLevel }: No
   return [{ kind: 'allow_local_calls', key: 'local-calls', reason: 'Docker drops packets between its bridges' }];
 }
 
-/** Returns the rules for calls between `networks`. `hasNames`: whether the virtual addresses belong to this machine. */
+/** Returns the rules for calls from and to `networks`. `hasNames`: whether the virtual addresses belong to this machine. */
 export function localCallRulesOf(
   snapshot: NodeSnapshot,
   packetFilter: PacketFilterSnapshot,
   { hasNames, networks, work }: { hasNames: boolean; networks: readonly UnitNetwork[]; work: readonly LocalInstance[] },
 ): LocalCallRules | undefined {
   if (networks.length === 0) return undefined;
-  const { addresses, local, view } = packetFilter;
-  const [allowed, routes] = [{} as Record<string, string[]>, [] as LocalRoute[]];
-  if (!local || snapshot.policy.local_calls === false) return { callers: allowed, routes, isProven: false };
+  const { addresses, local, ranges, view } = packetFilter;
+  const otherRanges = (ranges?.others ?? []).map(({ range }) => range);
+  const rules: LocalCallRules = { bridges: {}, otherRanges, routes: [], redirects: [], fixedSources: [] };
   const byService = Map.groupBy(work, ({ assignment }) => assignment.service);
-  const own = Map.groupBy(networks, ({ service }) => service);
   // An operator who revokes the identity of a service for good also ends its calls.
-  const bridgesOf = (service: string): string[] =>
-    snapshot.mesh.barred.has(service) ? [] : (own.get(service) ?? []).flatMap(({ bridge }) => bridge ?? []);
-  const mayForward = hasNames && view.known && view.value.forwarding === 'open';
-  for (const [service, sources] of local.callers) {
-    const instances = byService.get(service) ?? [];
-    const [callers, bridges] = [sources.flatMap(bridgesOf).sort(), bridgesOf(service)];
-    if (callers.length === 0 || bridges.length === 0 || instances.some(({ assignment }) => assignment.mesh.needs_sidecars)) continue;
-    for (const bridge of bridges) allowed[bridge] = callers;
+  const usable = networks.filter(({ service }) => !snapshot.mesh.barred.has(service));
+  const own = Map.groupBy(usable, ({ service }) => service);
+  const bridgesOf = (service: string): string[] => (own.get(service) ?? []).flatMap(({ bridge }) => bridge ?? []);
+  const routed = new Set(usable.flatMap(({ bridge, gateway }) => (ranges?.own && isInRange(ranges.own, gateway) ? [bridge] : [])));
+  const elsewhere = new Map([...(local?.services.keys() ?? [])].map((service) => [service, containersElsewhere(packetFilter, service)]));
+  const addressesOf = (containers: readonly Container[] = []): string[] => containers.map(({ address }) => address);
+  const callsOf = (bridge: string): BridgeCalls =>
+    (rules.bridges[bridge] ??= { callers: [], remoteCallers: [], remoteTargets: [], sidecarPorts: [] });
+  for (const [service, sources] of (snapshot.policy.local_calls === false ? undefined : local?.callers) ?? []) {
+    const here: ServiceHere = { work: byService.get(service) ?? [], networks: own.get(service) ?? [] };
+    if (sources.length === 0 || here.work.some(({ assignment }) => assignment.mesh.needs_sidecars)) continue;
+    const remote = (elsewhere.get(service) ?? []).filter(({ ports }) => ports);
+    const declared = [...here.work.map(containerPortsOf), ...remote.flatMap(({ ports }) => ports ?? [])];
+    const [sidecarPorts, callers] = [portsByRequest(declared), sources.flatMap(bridgesOf).sort()];
+    for (const bridge of bridgesOf(service)) {
+      const remoteCallers = routed.has(bridge) ? sources.flatMap((source) => addressesOf(elsewhere.get(source))) : [];
+      Object.assign(callsOf(bridge), { callers: callers.filter((other) => other !== bridge), remoteCallers, sidecarPorts });
+    }
+    for (const bridge of callers) if (routed.has(bridge)) callsOf(bridge).remoteTargets.push(...addressesOf(remote));
+    // A bridge cannot forward a translated call to itself.
+    const others = callers.filter((bridge) => !bridgesOf(service).includes(bridge));
     const address = addresses.get(service);
-    const ready = readyContainers(snapshot, local.ready.get(service) ?? [], instances, own.get(service) ?? []);
-    if (!mayForward || address === undefined || ready.length === 0) continue;
-    const inStack = ready.filter(({ assignment }) => assignment.mesh.every_port).length;
-    if (inStack > 0 && inStack < ready.length) continue;
-    const ways = inStack > 0 ? everyPort(ready, instances) : mappedPorts(ready, instances);
-    if (destinationsOf(ways).length > 0) routes.push({ address, callers, ...ways });
+    if (!hasNames || address === undefined || others.length === 0) continue;
+    const all = addressesOf([...containersHere(snapshot, here), ...remote]);
+    const ports = sidecarPorts.map((port) => ({ port, to: addresses.get(calledName({ service, port })) ?? address }));
+    if (all.length > 0 && ports.length > 0) rules.redirects.push({ addresses: all, callers: others, ports });
+    const named = view.known && view.value.forwarding === 'open' ? namedContainers(snapshot, packetFilter, service, here) : undefined;
+    const from = named?.some(({ node }) => node !== snapshot.nodeId) ? others.filter((bridge) => routed.has(bridge)) : others;
+    const ways = named && (named.every(({ ports }) => ports?.isEveryPort) ? everyPort(named, sidecarPorts) : mappedPorts(named, declared));
+    if (ways && from.length > 0 && (ways.isEveryPort || destinationsOf(ways).length > 0)) rules.routes.push({ address, callers: from, ...ways });
   }
-  return { callers: allowed, routes, isProven: routes.length > 0 && packetFilter.localPath === 'kernel' };
+  const sourcesOf = (service: string): string[] => [
+    ...(own.get(service) ?? []).map(({ subnet }) => subnet),
+    ...addressesOf(elsewhere.get(service)),
+  ];
+  return hasNames ? withFixedAddresses(rules, packetFilter, { bridgesOf, sourcesOf }) : rules;
 }
 
 const destinationsOf = ({ others, ports }: Ways): Destination[] => [...others, ...ports.flatMap(({ to }) => to)];
 
-/** Checks whether the rules pass the packets of calls from one bridge to another. */
-function allowsCall(rules: FirewallRules | undefined, caller = '', target = ''): boolean {
-  return rules?.localCalls?.callers[target]?.includes(caller) === true;
+/** Checks whether the rules pass calls to a bridge. `caller`: another bridge, or the address of a container on another node. */
+function allowsCall(rules: FirewallRules | undefined, caller: string, target = ''): boolean {
+  const { callers = [], remoteCallers = [] } = rules?.localCalls?.bridges[target] ?? {};
+  return callers.includes(caller) || remoteCallers.includes(caller);
 }
 
-/** Checks whether `rules` refuse a call that `previous` allowed. */
+/** Checks whether `rules` refuse a call to this node that `previous` allowed. */
 export function endsCalls(previous: FirewallRules, rules: FirewallRules): boolean {
-  const before = Object.entries(previous.localCalls?.callers ?? {});
-  return before.some(([target, callers]) => callers.some((caller) => !allowsCall(rules, caller, target)));
+  return Object.entries(previous.localCalls?.bridges ?? {}).some(([target, { callers, remoteCallers }]) =>
+    [...callers, ...remoteCallers].some((caller) => !allowsCall(rules, caller, target)),
+  );
 }
 
-/** A test packet from a running container of `source` to the virtual address of `target`. */
-export interface LocalProbe {
-  source: string;
-  target: string;
-  pid: number;
-  address: string;
+type Ways = Pick<LocalRoute, 'isEveryPort' | 'others' | 'ports'>;
+
+/** Returns the ports that any revision declares as HTTP or gRPC. They stay with the sidecars, which set the caller's identity. */
+function portsByRequest(declared: readonly ContainerPorts[]): number[] {
+  const all = declared.flatMap(({ extra, port, protocol }) => [{ port, protocol }, ...extra]);
+  const ports = all.flatMap(({ port, protocol }) => (port !== undefined && (protocol === 'http' || protocol === 'grpc') ? [port] : []));
+  return [...new Set(ports)].sort((a, b) => a - b);
 }
 
-/** Returns a test packet that the current table forwards; undefined if there is none. The next `turn` has other services, if possible. */
-export function localProbeOf(snapshot: NodeSnapshot, work: readonly LocalInstance[], turn: number): LocalProbe | undefined {
-  const { addresses, lastNetworks = [], local, view } = snapshot.packetFilter ?? {};
-  const rules = view?.known && view.value.table === 'current' ? writtenRulesOf(snapshot) : undefined;
-  const probed = new Set(rules?.localCalls?.routes.map(({ address }) => address));
-  if (!local || probed.size === 0) return undefined;
-  const bridges = Map.groupBy(lastNetworks, ({ service }) => service);
-  const running = work.flatMap(({ assignment: { service }, memory: { address }, unit }) => {
-    const pid = unit.known && unit.value?.state === 'running' ? unit.value.pid : undefined;
-    const bridge = address === undefined ? undefined : networkAt(lastNetworks, address)?.bridge;
-    return pid === undefined || bridge === undefined ? [] : [{ service, pid, bridge }];
-  });
-  const targets = [...local.callers.keys()];
-  for (const target of rotated(targets, turn)) {
-    const address = addresses?.get(target);
-    if (address === undefined || !probed.has(address)) continue;
-    const mayCall = (from: string): boolean => (bridges.get(target) ?? []).some(({ bridge }) => allowsCall(rules, from, bridge));
-    const caller = rotated(running, turn).find(({ bridge }) => mayCall(bridge));
-    if (caller) return { source: caller.service, target, pid: caller.pid, address };
-  }
-  return undefined;
-}
-
-const rotated = <T>(all: readonly T[], by: number): T[] => [...all.slice(by % all.length), ...all.slice(0, by % all.length)];
-
-interface Container {
-  address: string;
-  assignment: Assignment;
-}
-
-/** Returns the ready containers, without those whose end the store does not show yet. Empty if one of them is not a container on these bridges. */
-function readyContainers(
-  snapshot: NodeSnapshot,
-  ids: readonly string[],
-  instances: readonly LocalInstance[],
-  networks: readonly UnitNetwork[],
-): Container[] {
-  const containers: Container[] = [];
-  for (const id of ids) {
-    const work = instances.find(({ assignment }) => assignment.instance_id === id);
-    if (!work || !needsMesh(snapshot, work.assignment) || !appAbilitiesOf(work.assignment)?.hasOwnNetwork) return [];
-    // While Docker restarts, its containers keep running.
-    if (isEnding(work) || (work.unit.known && work.unit.value?.state !== 'running')) continue;
-    const { address } = work.memory;
-    if (address === undefined || !networkAt(networks, address)) return [];
-    containers.push({ address, assignment: work.assignment });
-  }
-  return containers;
-}
-
-type Ways = Pick<LocalRoute, 'hasUdp' | 'others' | 'ports'>;
-
-const isByRequest = (protocol: string | undefined): boolean => protocol === 'http' || protocol === 'grpc';
-
-/** Returns the ways in a stack. A port that any revision declares as HTTP or gRPC stays with the sidecars, which set the caller's identity. */
-function everyPort(ready: readonly Container[], instances: readonly LocalInstance[]): Ways {
-  const declared = instances.flatMap(({ assignment: { app, extra_ports: extra = [], protocol } }) => [
-    ...(app ? [{ port: app.container_port, protocol }] : []),
-    ...extra,
-  ]);
-  const byRequest = new Set(declared.filter(({ protocol }) => isByRequest(protocol)).map(({ port }) => port));
-  const ports = [...byRequest].sort((a, b) => a - b).map((port) => ({ port, to: [] }));
-  return { ports, others: ready.map(({ address }) => ({ address })), hasUdp: true };
+/** Returns the ways in a stack. */
+function everyPort(containers: readonly Container[], sidecarPorts: readonly number[]): Ways {
+  return { ports: sidecarPorts.map((port) => ({ port, to: [] })), others: containers.map(({ address }) => ({ address })), isEveryPort: true };
 }
 
 /** Returns the ways outside of stacks: an extra port leads to itself, any other port to the main one. */
-function mappedPorts(ready: readonly Container[], instances: readonly LocalInstance[]): Ways {
-  const extraOf = ({ assignment }: Pick<Container, 'assignment'>) => assignment.extra_ports ?? [];
-  const extra = Map.groupBy(instances.flatMap(extraOf), ({ port }) => port);
+function mappedPorts(containers: readonly Container[], declared: readonly ContainerPorts[]): Ways {
+  const extra = Map.groupBy(
+    declared.flatMap((one) => one.extra),
+    ({ port }) => port,
+  );
   const at = (port: number): Destination[] =>
-    ready.filter((one) => extraOf(one).some((other) => other.port === port)).map(({ address }) => ({ address }));
+    containers.filter(({ ports }) => ports?.extra.some((other) => other.port === port)).map(({ address }) => ({ address }));
   const ports = [...extra]
     .sort(([a], [b]) => a - b)
     .map(([port, all]) => ({ port, to: all.every(({ protocol }) => protocol === 'tcp') ? at(port) : [] }));
-  const isTcp = instances.every(({ assignment }) => assignment.protocol === 'tcp');
-  const others = ready.flatMap(({ address, assignment: { app } }) => (isTcp && app ? [{ address, port: app.container_port }] : []));
-  return { ports, others, hasUdp: false };
+  const isTcp = declared.every(({ protocol }) => protocol === 'tcp');
+  const others = containers.flatMap(({ address, ports: { port } = {} }) => (isTcp && port !== undefined ? [{ address, port }] : []));
+  return { ports, others, isEveryPort: false };
 }
 
 /** Checks whether the kernel may forward calls to a draining instance, which its sidecar does not count. */
@@ -159,7 +125,7 @@ export function mayHaveLocalCalls({ packetFilter }: NodeSnapshot, { memory }: Pi
   return memory.address !== undefined && packetFilter?.view.known === true && packetFilter.view.value.forwarding !== undefined;
 }
 
-/** Counts an instance's open TCP connections, and at least one while the rules may lead new ones to it. `connections`: read after the snapshot. */
+/** Counts an instance's open TCP connections, and at least one while its name may lead new ones to it. `connections`: read after the snapshot. */
 export function localInbound(
   snapshot: NodeSnapshot,
   { memory: { address = '' } }: Pick<LocalInstance, 'memory'>,
@@ -167,8 +133,7 @@ export function localInbound(
 ): number {
   const open = connections.filter(({ protocol, target }) => protocol === 'tcp' && target === address).length;
   const rules = writtenRulesOf(snapshot);
-  const routes = rules?.localCalls?.isProven ? rules.localCalls.routes : [];
-  return !rules || routes.flatMap(destinationsOf).some((to) => to.address === address) ? Math.max(1, open) : open;
+  return !rules || rules.localCalls?.routes.flatMap(destinationsOf).some((to) => to.address === address) ? Math.max(1, open) : open;
 }
 
 /** Returns the peers of the connections that `rules` refuse, by the pid of the app. The rules alone may leave both ends waiting. */
@@ -179,11 +144,20 @@ export function refusedConnections(
   const pids = new Map(work.map(({ memory, unit }) => [memory.address, unit.known ? unit.value?.pid : undefined]));
   const refused = new Map<number, string[]>();
   for (const { caller, peer, protocol, target } of connections) {
-    const [from, to] = [caller, target].map((address) => networkAt(networks, address)?.bridge);
+    const [from = caller, to] = [caller, target].map((address) => networkAt(networks, address)?.bridge);
     const pid = pids.get(target);
     if (protocol !== 'tcp' || pid === undefined || allowsCall(rules, from, to)) continue;
     refused.set(pid, refused.get(pid) ?? []);
     refused.get(pid)?.push(peer);
   }
   return refused;
+}
+
+/** Returns those of the refused calls of this node's containers that the rules still refuse. */
+export function stillRefused(rules: FirewallRules | undefined, networks: readonly UnitNetwork[], calls: readonly AddressPair[]): RefusedCall[] {
+  return calls.flatMap(({ caller, target }) => {
+    const { bridge, service: source } = networkAt(networks, caller) ?? {};
+    if (bridge === undefined || source === undefined || allowsCall(rules, bridge, networkAt(networks, target)?.bridge)) return [];
+    return rules?.localCalls?.bridges[bridge]?.remoteTargets.includes(target) ? [] : [{ source, address: target }];
+  });
 }

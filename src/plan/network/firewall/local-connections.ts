@@ -5,12 +5,15 @@ import type { UnitNetwork } from '#plan/core/unit.ts';
 /** Bit of the connection mark: the firewall of an agent forwards this call. */
 export const localMark = '0x40000000';
 
-/** An open TCP connection, or a UDP flow, between two containers. */
-export interface LocalConnection {
-  protocol: 'tcp' | 'udp';
-  /** Addresses of the containers. */
+/** The addresses of two containers. */
+export interface AddressPair {
   caller: string;
   target: string;
+}
+
+/** An open TCP connection, or a UDP flow, between two containers. */
+export interface LocalConnection extends AddressPair {
+  protocol: 'tcp' | 'udp';
   callerPort: number;
   targetPort: number;
   /** `ADDRESS:PORT` of the caller, as the target sees it. */
@@ -25,10 +28,10 @@ const openStates = new Set(['SYN_RECV', 'ESTABLISHED', 'FIN_WAIT', 'CLOSE_WAIT']
 /** Parses the open connections of local calls from /proc/net/nf_conntrack, or from the output of `conntrack -L`. */
 export function parseLocalConnections(listing: string): LocalConnection[] {
   return listing.split('\n').flatMap((line): LocalConnection[] => {
-    const [, protocol, state = '', caller = '', callerPort, target = '', gateway, targetPort, port, mark] = entry.exec(line) ?? [];
+    const [, protocol, state = '', caller = '', callerPort, target = '', seenAs, targetPort, port, mark] = entry.exec(line) ?? [];
     if ((Number(mark) & Number(localMark)) === 0 || (protocol === 'tcp' && !openStates.has(state))) return [];
     const ports = { callerPort: Number(callerPort), targetPort: Number(targetPort) };
-    return [{ protocol: protocol === 'tcp' ? 'tcp' : 'udp', caller, target, ...ports, peer: `${gateway}:${port}` }];
+    return [{ protocol: protocol === 'tcp' ? 'tcp' : 'udp', caller, target, ...ports, peer: `${seenAs}:${port}` }];
   });
 }
 
@@ -41,13 +44,15 @@ export function networkAt(networks: readonly UnitNetwork[], address: string): Un
   });
 }
 
-/** Returns the connections between these networks, with their services. The others belong to other agents of the machine. */
+/** Returns the connections from or to these networks, with their services. A container on another node has its address as its name. */
 export function withServices(
   networks: readonly UnitNetwork[],
   connections: readonly LocalConnection[],
 ): { source: string; target: string; connection: LocalConnection }[] {
   return connections.flatMap((connection) => {
     const [source, target] = [connection.caller, connection.target].map((address) => networkAt(networks, address)?.service);
-    return source === undefined || target === undefined ? [] : [{ source, target, connection }];
+    // It belongs to another agent of the machine.
+    if (source === undefined && target === undefined) return [];
+    return [{ source: source ?? connection.caller, target: target ?? connection.target, connection }];
   });
 }

@@ -1,14 +1,17 @@
-// Decides from test packets whether calls between this node's containers stay in the kernel, or pass the sidecars (ADR 15). Pure.
-// Guarantees: no call takes the kernel path before a test packet has. A single result changes no known path.
+// Decides from test packets whether calls to the containers of a node stay in the kernel, or pass the sidecars (ADR 15). Pure.
+// Guarantees: a single result changes no path.
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
-import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
+import { type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
+import { containersElsewhere } from './containers.ts';
+import { networkAt } from './local-connections.ts';
 
-/** What the test packets have shown so far. */
+/** What the test packets to one node have shown so far. */
 export interface PathState {
-  /** Absent until they have shown either. */
-  path?: 'kernel' | 'sidecars';
-  /** How many results in a row have contradicted `path`. */
+  /** At first calls take the kernel path: one that began in a sidecar would have the address of a gateway for as long as it lasts. */
+  isBlocked: boolean;
+  /** How many results in a row have contradicted that. */
   doubts: number;
   /** Counts the failures. It selects the pair of containers, so that an app with a firewall of its own does not decide for the node. */
   failures: number;
@@ -19,11 +22,11 @@ const resultsForChange = 3;
 const probeEveryMs = 10_000;
 const doubtEveryMs = 1000;
 
-/** Returns the state of the local call path after one more test packet. */
+/** Returns the state of a path after one more test packet. */
 export function pathAfter(state: PathState, hasPassed: boolean): PathState {
-  const [shown, failures] = hasPassed ? (['kernel', state.failures] as const) : (['sidecars', state.failures + 1] as const);
-  const isSettled = shown === (state.path ?? 'kernel') || state.doubts + 1 >= resultsForChange;
-  return isSettled ? { path: shown, doubts: 0, failures } : { ...state, doubts: state.doubts + 1, failures };
+  const failures = state.failures + (hasPassed ? 0 : 1);
+  const isSettled = hasPassed !== state.isBlocked || state.doubts + 1 >= resultsForChange;
+  return isSettled ? { isBlocked: !hasPassed, doubts: 0, failures } : { ...state, doubts: state.doubts + 1, failures };
 }
 
 /** Returns the least time until the next test packet. */
@@ -31,17 +34,64 @@ export function probePauseMs({ doubts }: PathState): number {
   return doubts > 0 ? doubtEveryMs : probeEveryMs;
 }
 
+/** A test packet from a running container of `source` to a container of `target`. */
+export interface LocalProbe {
+  source: string;
+  target: string;
+  pid: number;
+  address: string;
+}
+
+/**
+ * Returns a test packet that the current table forwards, for each node that has one; undefined if the table is unknown. The next turn of a
+ * node has other containers, if possible.
+ */
+export function localProbesOf(
+  snapshot: NodeSnapshot,
+  work: readonly LocalInstance[],
+  turnOf: (node: string) => number,
+): Map<string, LocalProbe> | undefined {
+  const { packetFilter } = snapshot;
+  if (!packetFilter?.local || !packetFilter.view.known) return undefined;
+  const { forwarding, table } = packetFilter.view.value;
+  const calls = table === 'current' && forwarding === 'open' ? writtenRulesOf(snapshot)?.localCalls?.bridges : undefined;
+  if (!calls) return undefined;
+  const running = work.flatMap(({ assignment: { service }, memory: { address = '' }, unit }) => {
+    const pid = unit.known && unit.value?.state === 'running' ? unit.value.pid : undefined;
+    const bridge = networkAt(packetFilter.lastNetworks ?? [], address)?.bridge;
+    return pid === undefined || bridge === undefined ? [] : [{ service, pid, bridge, address }];
+  });
+  const here = running.map(({ address, bridge, service }) => {
+    return { node: snapshot.nodeId, service, address, allows: (from: string) => calls[bridge]?.callers.includes(from) };
+  });
+  const elsewhere = [...packetFilter.local.services].flatMap(([service, { instances }]) =>
+    containersElsewhere(packetFilter, service)
+      .filter(({ id }) => instances.some((one) => one.id === id && one.standing === 'ready'))
+      .map(({ address, node }) => ({ node, service, address, allows: (from: string) => calls[from]?.remoteTargets.includes(address) })),
+  );
+  const probes = new Map<string, LocalProbe>();
+  for (const [node, targets] of Map.groupBy([...here, ...elsewhere], (one) => one.node)) {
+    const sources = rotated(running, turnOf(node));
+    const target = rotated(targets, turnOf(node)).find(({ allows }) => sources.some(({ bridge }) => allows(bridge)));
+    const source = sources.find(({ bridge }) => target?.allows(bridge));
+    if (source && target) probes.set(node, { source: source.service, target: target.service, pid: source.pid, address: target.address });
+  }
+  return probes;
+}
+
+const rotated = <T>(all: readonly T[], by: number): T[] => [...all.slice(by % all.length), ...all.slice(0, by % all.length)];
+
 /** Returns the view of a machine whose Docker has the backend nftables. Chains of iptables are leftovers there. */
 export function withoutDockerChains({ isDockerFlushed: _flushed, forwarding: _forwarding, ...view }: FilterView): FilterView {
   return view.cannotForward ? view : { ...view, forwarding: 'open' };
 }
 
-/** Returns why this node's calls pass the sidecars, although its policy allows the kernel path. */
-export function localCallsProblem({ packetFilter, policy }: NodeSnapshot): Reason | undefined {
-  const hasPairs = (packetFilter?.lastNetworks ?? []).filter(({ bridge }) => bridge !== undefined).length > 1;
-  if (!packetFilter?.view.known || !hasPairs || policy.local_calls === false) return undefined;
-  if (packetFilter.view.value.cannotForward) return reasonOf('local_calls_off', { cause: 'unsupported' });
-  // Without test packets, the last result may be outdated.
-  if (packetFilter.localPath !== 'sidecars' || !packetFilter.view.value.written?.rules.localCalls?.routes.length) return undefined;
-  return reasonOf('local_calls_off', { cause: packetFilter.hasNftablesBackend ? 'nftables' : 'dropped' });
+/** Returns why calls of this node's containers pass the sidecars, although its policy allows the kernel path. */
+export function localCallsProblem({ nodeId, packetFilter, policy }: NodeSnapshot): Reason | undefined {
+  if (!packetFilter?.view.known || policy.local_calls === false) return undefined;
+  const { blockedNodes = [], hasNftablesBackend, lastNetworks = [], view } = packetFilter;
+  const hasPairs = lastNetworks.filter(({ bridge }) => bridge !== undefined).length > 1;
+  if (hasPairs && view.value.cannotForward) return reasonOf('local_calls_off', { cause: 'unsupported' });
+  if (blockedNodes.includes(nodeId)) return reasonOf('local_calls_off', { cause: hasNftablesBackend ? 'nftables' : 'dropped' });
+  return blockedNodes.length === 0 ? undefined : reasonOf('remote_calls_off', { nodes: blockedNodes });
 }

@@ -1,10 +1,10 @@
-// Derives from the store which services of this node may call each other in the kernel, and at which instances. Pure.
+// Derives from the store which services may call each other in the kernel, and where their containers are. Pure.
 // Guarantees: while a record is unknown, the last decision stays. An unreadable record allows no new caller, and no instance.
 import { appAbilitiesOf } from '#model/core/drivers.ts';
-import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
-import type { ByTarget } from '#plan/core/node/network-view.ts';
+import type { Assignment, CallTarget, ServiceInstance } from '#model/core/generated.ts';
+import type { ByTarget, CalledInstance, CalledService } from '#plan/core/node/network-view.ts';
 import type { AccessQuery } from '#plan/network/policies/access-policy.ts';
-import { mayCallLocally, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
+import { mayCallLocally, needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 
 /** The policies of the cluster. */
@@ -19,24 +19,44 @@ export function bridgedServices(assignments: readonly Assignment[]): string[] {
   return [...new Set(bridged.map(({ service }) => service))].sort();
 }
 
-/** Returns, for each target, the callers that the policies allow without sidecars. */
-export function callersAfter(previous: ByTarget, services: readonly string[], rules: CallRules): ByTarget {
+/** Returns, for each target, the callers that the policies allow without sidecars. One service of each pair runs `here`. */
+export function callersAfter(previous: ByTarget, services: { here: string[]; elsewhere: string[] }, rules: CallRules): ByTarget {
+  const all = [...new Set([...services.here, ...services.elsewhere])].sort();
   return new Map(
-    services.map((target) => {
+    all.map((target) => {
       const policies = rules.policies.filter(({ target_service: name }) => name === target || name === anyService);
-      const candidates = rules.hasUnknown ? (previous.get(target) ?? []) : services;
+      const candidates = rules.hasUnknown ? (previous.get(target) ?? []) : services.here.includes(target) ? all : services.here;
       return [target, candidates.filter((source) => mayCallLocally({ ...rules, policies, target }, source))];
     }),
   );
 }
 
 /**
- * Returns the ids of a service's ready instances if all are on this node. `records`: undefined for each unreadable one. Without any record
- * the result is unknown, as the store may have been emptied.
+ * Returns what the firewall of the node `nodeId` needs of a service's records. `records`: undefined for each unreadable one. Without any
+ * record the result is unknown, as the store may have been emptied.
  */
-export function readyHere(nodeId: string, records: readonly (ServiceInstance | undefined)[]): string[] | undefined {
+export function calledServiceOf(
+  nodeId: string,
+  records: readonly (ServiceInstance | undefined)[],
+  { sites, spec }: Partial<CallTarget> = {},
+): CalledService | undefined {
   if (records.length === 0) return undefined;
-  const valid = records.filter((record) => record !== undefined);
-  if (valid.length < records.length) return [];
-  return readyOnOneNode(valid).flatMap(({ instance_id: id, node_id: node }) => (node === nodeId ? [id] : []));
+  const present = records.filter((record) => record !== undefined).filter(({ state }) => state !== 'gone');
+  const instances = present.map((record): CalledInstance => {
+    const { container_address: address, container_port: port, extra_ports: extra = [], instance_id: id, node_id: node } = record;
+    const common = { id, node, standing: standingOf(record) };
+    if (node === nodeId || address === undefined) return common;
+    const ports = spec && { isEveryPort: spec.every_port === true, protocol: spec.protocol, port, extra };
+    return { ...common, address, ...(ports && !needsSidecars(spec) && { ports }) };
+  });
+  return {
+    instances: instances.sort((a, b) => (a.id < b.id ? -1 : 1)),
+    hasUnreadable: records.includes(undefined),
+    prefersNear: sites !== undefined || spec?.traffic?.prefer_local === true,
+  };
+}
+
+function standingOf({ desired = 'running', reason_code: reason, state }: ServiceInstance): CalledInstance['standing'] {
+  if (desired !== 'running' || state === 'draining') return 'leaving';
+  return state === 'ready' ? 'ready' : reason === 'node_lost' ? 'lost' : 'unready';
 }

@@ -176,8 +176,8 @@ function stepsOfRules(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot
   // Rules from the saved desired state are better than none.
   const mayChange = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || (table === 'absent' && !written);
   const others = (mayChange ? desiredRulesOf(snapshot, packetFilter) : undefined) ?? written?.rules;
-  // The table of a previous agent stays.
-  if (!others) return [];
+  // The table of a previous agent stays. Without the instances, a new one would end the calls between machines.
+  if (!others || (table !== 'absent' && !written && packetFilter.local?.isListed === false)) return [];
   const range = rangeOf(packetFilter);
   // Only the other rules make a bridge prove its service.
   const guarded = new Set<string | undefined>(others.bridges.map(({ bridge }) => bridge));

@@ -106,6 +106,7 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
       stack: record.stack,
       ...(aliases.length > 0 && { aliases }),
       ...(record.networks && { networks: record.networks }),
+      ...(record.fixed_addresses && { fixed_addresses: record.fixed_addresses }),
       ...(isEveryPort && { every_port: true }),
     });
   }

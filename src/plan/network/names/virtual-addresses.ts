@@ -12,7 +12,7 @@ import { dayMs, parseTimestamp } from '#model/core/time.ts';
 type AddressEntry = Entry<ServiceAddress>;
 
 /** Under which other names a service is reached: only within its stack. */
-export type Naming = Pick<ServiceAddress, 'stack' | 'aliases' | 'networks' | 'every_port'>;
+export type Naming = Pick<ServiceAddress, 'stack' | 'aliases' | 'networks' | 'fixed_addresses' | 'every_port'>;
 
 /** The input of `decideAddresses`. */
 export interface AddressFacts {
@@ -84,11 +84,12 @@ function namingOf(namings: AddressFacts['namings'], { port, service }: CalledPor
 
 /** Returns the updated record of an address in use, or undefined if it is up to date. */
 function renew({ namings }: AddressFacts, { record }: AddressEntry): ServiceAddress | undefined {
-  const { released_at: _released, stack, aliases, networks, every_port, ...rest } = record;
+  const { released_at: _released, stack, aliases, networks, fixed_addresses, every_port, ...rest } = record;
   const before: Naming = {
     ...(stack !== undefined && { stack }),
     ...(aliases && { aliases }),
     ...(networks && { networks }),
+    ...(fixed_addresses && { fixed_addresses }),
     ...(every_port && { every_port }),
   };
   const naming = namingOf(namings, record);

@@ -1,72 +1,115 @@
-// Renders the rules that forward calls between the bridges of one machine (ADR 15). Pure.
-// Guarantees: every packet of such a call is checked against the allowed pairs of bridges, so a call ends with its permission. The state of
-// a call is in the kernel's table of connections, and survives a replacement of these rules.
+// Renders the rules that forward calls between containers, on one machine and over WireGuard (ADR 15, ADR 30). Pure.
+// Guarantees: every packet of such a call is checked against the allowed pairs, so a call ends with its permission. The state of a call is
+// in the kernel's table of connections, and survives a replacement of these rules.
 import { sha256Hex } from '#model/core/digest.ts';
-import type { Destination, LocalCallRules, LocalRoute } from '#plan/core/node/firewall-rules.ts';
+import { wireguardInterface } from '#model/network/wireguard.ts';
+import type { BridgeCalls, BridgeRule, Destination, LocalCallRules, LocalRoute, Redirect } from '#plan/core/node/firewall-rules.ts';
 import { localMark } from '#plan/network/firewall/local-connections.ts';
 import { chain, list, quoted, set } from './syntax.ts';
 
-/** The set in which the kernel notes the bridge and the virtual address of each new call. */
-export const seenSet = 'local_seen';
+/** The sets in which the kernel notes both addresses of each new call that it has passed, and of each that it has refused. */
+export const notedSets = { passed: 'local_seen', refused: 'local_refused' } as const;
 /** The set in which the kernel notes the source port of each test packet whose answer has passed all rules. */
 export const answeredSet = 'local_answered';
 /** No program can listen at this port: the kernel answers for the container, and its app notices nothing. */
 export const probePort = 0;
 
-const marked = `ct mark & ${localMark} != 0`;
+/** The condition for packets of these calls. The chain `local_check` has decided on them. */
+export const marked = `ct mark & ${localMark} != 0`;
+const mark = `ct mark set ct mark | ${localMark}`;
+const wireguard = quoted(wireguardInterface);
 const from = ({ address, callers }: LocalRoute): string => `ip daddr ${address} iifname ${list(callers.map(quoted))}`;
+const noting = (name: string, key: string, size: number, timeout: string): string =>
+  `  set ${name} { type ${key}; size ${size}; flags dynamic,timeout; timeout ${timeout}; }`;
 
 /** Renders a script that adds these rules to the table. */
-export function localCallsScript(table: string, { callers, isProven, routes }: LocalCallRules): string {
-  const pairs = Object.entries(callers).flatMap(([target, bridges]) => bridges.map((caller) => `${quoted(caller)} . ${quoted(target)}`));
+export function localCallsScript(table: string, rules: LocalCallRules, bridges: readonly BridgeRule[]): string {
+  const { fixedSources, otherRanges, redirects, routes } = rules;
+  const byBridge = (elementsOf: (calls: BridgeCalls) => readonly (number | string)[]): string[] =>
+    Object.entries(rules.bridges).flatMap(([bridge, calls]) => elementsOf(calls).map((element) => `${quoted(bridge)} . ${element}`));
+  const inStacks = routes.filter(({ isEveryPort }) => isEveryPort);
   const body = [
-    set('local_pairs', 'ifname . ifname', pairs),
-    // Before the chain that accepts all open connections.
-    chain('local_forward', 'filter hook forward priority -2', [
-      `ct mark & ${localMark} == 0 accept`,
-      'ct direction original iifname . oifname @local_pairs accept',
-      'ct direction reply oifname . iifname @local_pairs accept',
-      // The tables of all agents on a machine share the mark.
-      'iifname != @bridges oifname != @bridges accept',
-      'tcp flags & rst != 0 accept',
-      'meta l4proto tcp reject with tcp reset',
-      'reject',
+    set('local_pairs', 'ifname . ifname', byBridge(({ callers }) => callers.map(quoted))),
+    set('remote_callers', 'ifname . ipv4_addr', byBridge(({ remoteCallers }) => remoteCallers)),
+    set('remote_targets', 'ifname . ipv4_addr', byBridge(({ remoteTargets }) => remoteTargets)),
+    set('request_ports', 'ifname . inet_service', byBridge(({ sidecarPorts }) => sidecarPorts)),
+    set('subnets', 'ipv4_addr', bridges.map(({ subnet }) => subnet), ' flags interval;'),
+    noting(notedSets.passed, 'ipv4_addr . ipv4_addr', 65_535, '10m'),
+    // An app that scans addresses fills it, and the agent lists it before each write.
+    noting(notedSets.refused, 'ipv4_addr . ipv4_addr', 1024, '10m'),
+    noting(answeredSet, 'inet_service', 65_535, '1m'),
+    // Docker 28 drops packets to a container's address in its table `raw`, before there is a connection to mark.
+    chain('local_packets', 'filter hook prerouting priority -310', [
+      'ip daddr != @subnets accept',
+      ...['@bridges', wireguard].map((name) => `iifname ${name} meta mark set meta mark | ${localMark} accept`),
     ]),
+    ...forwardChains(otherRanges),
     // A late packet is not translated. The machine would answer it with a reset, which ends the whole call.
     chain('local_input', 'filter hook input priority -2', ['iifname @bridges ct state invalid meta l4proto tcp drop']),
-    ...(routes.length === 0 ? [] : probeChains(routes)),
-    ...(isProven ? routeChains(routes) : []),
+    // The first translation of a connection counts, also one that changes nothing. Docker's would hide the caller.
+    chain('local_sources', 'nat hook postrouting priority 98', [
+      `ct mark & ${localMark} == 0 accept`,
+      'iifname != @bridges oifname != @bridges accept',
+      `th dport != ${probePort} update @${notedSets.passed} { ip saddr . ip daddr }`,
+      ...fixedSources.map(({ address, sources, targets }) => `ip saddr ${list(sources)} oifname ${list(targets.map(quoted))} snat ip to ${address}`),
+      'snat ip to ip saddr',
+    ]),
+    // To the caller, a firewall's reject looks like the container's answer. But it comes from no bridge.
+    chain('local_answers', 'filter hook postrouting priority 300', [
+      `tcp sport ${probePort} ${marked} ct direction reply goto local_answer`,
+    ]),
+    chain('local_answer', undefined, [
+      `iifname != @bridges oifname ${wireguard} drop`,
+      ...['@bridges', wireguard].map((name) => `iifname ${name} oifname @bridges update @${answeredSet} { tcp dport }`),
+    ]),
+    ...(inStacks.length === 0 ? [] : [chain('local_flows', 'filter hook prerouting priority raw', zoneRules(inStacks))]),
+    // Both before the chain that leads all calls to the sidecar.
+    chain('local_names', 'nat hook prerouting priority -105', ['iifname != @bridges accept', ...routes.flatMap(routeRules)]),
+    chain('redirects', 'nat hook prerouting priority -104', redirects.flatMap((one) => redirectRules(one, bridges))),
   ];
   return `table inet ${table} {\n${body.join('\n')}\n}\n`;
 }
 
-/** Renders the chains that give a test packet the mark, the translations and the checks of a call. */
-function probeChains(routes: readonly LocalRoute[]): string[] {
-  const targets = routes.flatMap(({ address, others, ports }) =>
-    [...others, ...ports.flatMap(({ to }) => to)].slice(0, 1).map((to) => `${address} : ${to.address}`),
-  );
-  const probes = `iifname @bridges tcp dport ${probePort} ip daddr ${list(routes.map(({ address }) => address))}`;
-  return [
-    `  set ${answeredSet} { type inet_service; size 65535; flags dynamic,timeout; timeout 1m; }`,
-    chain('local_probes', 'nat hook prerouting priority -106', [
-      `${probes} ct mark set ct mark | ${localMark} dnat ip to ip daddr map ${list(targets)}`,
-    ]),
-    // The app sees its gateway, as for calls of the sidecar. Docker 28 would drop an answer to a container on another bridge.
-    chain('local_sources', 'nat hook postrouting priority 98', [`${marked} oifname @bridges masquerade`]),
-    // To the caller, a firewall's reject looks like the container's answer. But it comes from no bridge.
-    chain('local_answers', 'filter hook postrouting priority 300', [
-      `tcp sport ${probePort} ${marked} ct direction reply iifname @bridges update @${answeredSet} { tcp dport }`,
-    ]),
+/** Renders the chains that mark a call to a container's address, and that check each packet of a marked call. */
+function forwardChains(otherRanges: readonly string[]): string[] {
+  const calls = [
+    'iifname @bridges oifname @bridges',
+    ...(otherRanges.length === 0 ? [] : [`iifname @bridges ip daddr ${list(otherRanges)}`, `iifname ${wireguard} oifname @bridges`]),
   ];
-}
-
-function routeChains(routes: readonly LocalRoute[]): string[] {
-  const withUdp = routes.filter(({ hasUdp }) => hasUdp);
+  const remote = [
+    `oifname ${wireguard} tcp flags & syn == syn tcp option maxseg size set rt mtu`,
+    `ct direction original oifname ${wireguard} iifname . ip daddr @remote_targets accept`,
+    `ct direction reply iifname ${wireguard} oifname . ip saddr @remote_targets accept`,
+    `ct direction original iifname ${wireguard} oifname . ip saddr @remote_callers accept`,
+    `ct direction reply oifname ${wireguard} iifname . ip daddr @remote_callers accept`,
+    // Errors come from the other machine itself.
+    `iifname ${wireguard} meta l4proto icmp ct state related accept`,
+  ];
   return [
-    `  set ${seenSet} { type ifname . ipv4_addr; size 65535; flags dynamic,timeout; timeout 10m; }`,
-    ...(withUdp.length === 0 ? [] : [chain('local_flows', 'filter hook prerouting priority raw', zoneRules(withUdp))]),
-    // Before the chain that leads all calls to the sidecar.
-    chain('local_names', 'nat hook prerouting priority -105', ['iifname != @bridges accept', ...routes.flatMap(routeRules)]),
+    // Before the chains that accept all open connections, and that isolate internal bridges.
+    chain('local_forward', 'filter hook forward priority -4', [
+      `${marked} goto local_check`,
+      'ct state != new accept',
+      'meta nfproto ipv6 accept',
+      // Ports that Docker publishes.
+      'ct status dnat accept',
+      'iifname . oifname @same_bridge accept',
+      ...calls.map((call) => `${call} ${mark} goto local_check`),
+    ]),
+    chain('local_check', undefined, [
+      'ct state new oifname . tcp dport @request_ports reject with tcp reset',
+      'ct direction original oifname . iifname @local_pairs accept',
+      'ct direction reply iifname . oifname @local_pairs accept',
+      ...(otherRanges.length === 0 ? [] : remote),
+      // The tables of all agents on a machine share the mark.
+      'iifname != @bridges oifname != @bridges accept',
+      'tcp flags & rst != 0 accept',
+      // The other node has allowed it, so this one is about to learn of a new caller. The caller repeats its packet.
+      `ct state new iifname ${wireguard} drop`,
+      `ct state new th dport != ${probePort} update @${notedSets.refused} { ip saddr . ip daddr }`,
+      'meta l4proto tcp reject with tcp reset',
+      'reject',
+    ]),
   ];
 }
 
@@ -77,18 +120,29 @@ function zoneRules(routes: readonly LocalRoute[]): string[] {
 }
 
 function routeRules(route: LocalRoute): string[] {
-  const towards = (match: string, destinations: readonly Destination[]): string[] => [
-    ...(destinations.length === 0 ? [] : [`${from(route)} ${match} update @${seenSet} { iifname . ip daddr }`]),
-    ...destinations.map(({ address, port }, at) => {
+  const towards = (match: string, destinations: readonly Destination[]): string[] =>
+    destinations.map(({ address, port }, at) => {
       // Each rule takes its share of what the previous ones have left.
       const share = at < destinations.length - 1 ? ` numgen inc mod ${destinations.length - at} == 0` : '';
-      return `${from(route)} ${match}${share} ct mark set ct mark | ${localMark} dnat ip to ${address}${port === undefined ? '' : `:${port}`}`;
-    }),
-  ];
+      return `${from(route)} ${match}${share} ${mark} dnat ip to ${address}${port === undefined ? '' : `:${port}`}`;
+    });
+  const { isEveryPort, others, ports } = route;
   return [
-    ...route.ports.flatMap(({ port, to }) =>
-      to.length === 0 ? [`ip daddr ${route.address} tcp dport ${port} accept`] : towards(`tcp dport ${port}`, to),
-    ),
-    ...towards(`meta l4proto ${route.hasUdp ? '{ tcp, udp }' : 'tcp'}`, route.others),
+    ...ports.flatMap(({ port, to }) => (to.length === 0 ? [`${from(route)} tcp dport ${port} accept`] : towards(`tcp dport ${port}`, to))),
+    ...towards(`meta l4proto ${isEveryPort ? '{ tcp, udp }' : 'tcp'}`, others),
+    // No program can listen at port 0, so the machine refuses the connection.
+    ...(isEveryPort && others.length === 0 ? [`${from(route)} meta l4proto tcp dnat ip to ${route.address}:0`] : []),
   ];
+}
+
+function redirectRules({ addresses, callers, ports, refusedAt }: Redirect, bridges: readonly BridgeRule[]): string[] {
+  const calling = bridges.filter(({ bridge }) => callers.includes(bridge));
+  return [...Map.groupBy(calling, ({ namesPort }) => namesPort)].flatMap(([namesPort, some]) => {
+    const calls = `ip daddr ${list(addresses)} iifname ${list(some.map(({ bridge }) => quoted(bridge)))}`;
+    const served = namesPort === undefined ? [] : ports;
+    return [
+      ...served.map(({ isUdp, port, to }) => `${calls} ${isUdp ? 'udp' : 'tcp'} dport ${port} dnat ip to ${to}:${namesPort}`),
+      ...(refusedAt === undefined ? [] : [`${calls} meta l4proto { tcp, udp } dnat ip to ${refusedAt}:0`, `${calls} dnat ip to ${refusedAt}`]),
+    ];
+  });
 }

@@ -7,7 +7,7 @@ import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-r
 import { hostInputRules, hostMarkRules, hostOutputRules, hostSourceRules, inCgroup } from './host-network.ts';
 import type { BridgeRule, ExtraPort, FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
 import { closedAddresses, openPorts } from '#plan/network/firewall/cloud-metadata.ts';
-import { localCallsScript } from './local-calls.ts';
+import { localCallsScript, marked } from './local-calls.ts';
 import { bothFamilies, chain, list, quoted, replacement, set } from './syntax.ts';
 
 /**
@@ -32,7 +32,7 @@ export const toMetadata = [`ip daddr { ${closedAddresses.ipv4.join(', ')} }`, `i
 export function tableScript(table: string, rules: FirewallRules): string {
   const { localCalls, range } = rules;
   const body = [...setsOf(rules), ...isolationChains(rules), ...(range === undefined ? [] : nameChains(rules, range))];
-  return replacement(table, body) + (localCalls ? localCallsScript(table, localCalls) : '');
+  return replacement(table, body) + (localCalls ? localCallsScript(table, localCalls, rules.bridges) : '');
 }
 
 function namesPortsOf({ bridges, callers, hostServices = [], namesPort }: FirewallRules): number[] {
@@ -233,13 +233,13 @@ function toLocalBridge(uplinks: readonly string[] = []): string {
   return `meta oifkind "bridge"${uplinks.length === 0 ? '' : ` oifname != ${list(uplinks.map(quoted))}`}`;
 }
 
-/** Renders the chain that isolates internal bridges. Replies pass, and so do calls to virtual addresses, which the policies decide. */
-function internalChains({ bridges, range }: FirewallRules): string[] {
+/** Renders the chain that isolates internal bridges. Replies pass, and so do calls to other services, which the policies decide. */
+function internalChains({ bridges, localCalls }: FirewallRules): string[] {
   const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [quoted(bridge)] : []));
   const rules = [
     // Not `related`: an ICMP error about any connection of the machine could carry data.
     'ct state established accept',
-    ...(range === undefined ? [] : [`meta nfproto ipv4 ct original ip daddr ${range} accept`]),
+    ...(localCalls ? [`${marked} accept`] : []),
     ...internal.map((name) => `iifname ${name} oifname != ${name} reject`),
   ];
   return internal.length === 0 ? [] : [chain('internal', 'filter hook forward priority -2', rules)];
@@ -270,7 +270,7 @@ function isolationChains(rules: FirewallRules): string[] {
       ...(range === undefined
         ? []
         : [
-            `meta nfproto ipv4 tcp dport @names_ports ct original ip daddr != ${range} drop`,
+            `meta nfproto ipv4 tcp dport @names_ports ct original ip daddr != ${range} ip daddr != ${range} drop`,
             // Each caller has its own queue for DNS queries, and can't send to that of another one.
             'udp dport @names_ports ct status ! dnat drop',
             `iifname @bridges ip daddr ${range} udp dport != @names_ports reject`,
@@ -291,6 +291,7 @@ function isolationChains(rules: FirewallRules): string[] {
     chain('forward', 'filter hook forward priority -1', [
       open,
       'iifname . oifname @same_bridge accept',
+      ...(rules.localCalls ? [`${marked} accept`] : []),
       // Ports that Docker publishes, except on loopback: before Docker 28, neighbours reach those too.
       'oifname @bridges ct status dnat ct original ip daddr != 127.0.0.0/8 accept',
       'oifname @bridges meta nfproto ipv6 ct status dnat accept',

@@ -1,17 +1,17 @@
-// Decides which calls may stay in the kernel of one machine, for the agent and photoncloud-ctl. Pure.
+// Decides which calls may stay in the kernel, for the agent and photoncloud-ctl. Pure.
 // Guarantees: a call that the sidecars would refuse, or for which a policy or the target asks for TLS, never does.
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import { trafficSettingsOf } from '#model/network/defaults.ts';
 import { decideAccess, type AccessQuery } from './access-policy.ts';
 import { resolvePolicy } from './mtls-policy.ts';
 
 /** Checks whether the service asks for something that only sidecars do. */
-export function needsSidecars({ mtls_required: isRequired, traffic }: Pick<Service, 'mtls_required' | 'traffic'>): boolean {
-  return isRequired === true || traffic?.max_requests !== undefined;
+export function needsSidecars(service: Pick<Service, 'mtls_required' | 'traffic'>): boolean {
+  return service.mtls_required === true || trafficSettingsOf(service).max_requests !== trafficSettingsOf({}).max_requests;
 }
 
-/** Checks whether the policies let `source` call the target without sidecars. A bridge cannot forward a call to itself. */
+/** Checks whether the policies let `source` call the target without sidecars. */
 export function mayCallLocally(query: Omit<AccessQuery, 'targetService'>, source: string): boolean {
-  if (source === query.target) return false;
   const { mode, rule, speaks } = resolvePolicy({ ...query, source, targetService: undefined });
   if (rule.from === 'policy' && mode === 'strict') return false;
   // Otherwise the same call would be allowed or refused depending on the placement.

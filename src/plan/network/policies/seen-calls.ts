@@ -1,7 +1,8 @@
 // Decides what a node reports about the callers of its services. `policy suggest` makes policies from it.
-// Guarantees: a new caller is reported at once, anything else every few hours; the report is bounded.
+// Guarantees: a new caller, and a change of the refused addresses, is reported at once, anything else every few hours; the report is bounded.
 import type { SeenCalls } from '#model/core/generated.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
+import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 /** Callers are remembered for this long. */
@@ -23,14 +24,29 @@ export function latestCalls(calls: readonly CallView[]): CallView[] {
   return [...latest.values()].slice(0, mostCalls);
 }
 
-/** Returns the next report of a node; undefined if the previous one is recent and has all callers. */
-export function nextReport(nodeId: string, before: SeenCalls | undefined, seen: readonly CallView[], nowMs: number): SeenCalls | undefined {
+/** A call of a service to the address of a container, which the firewall has refused. */
+export type RefusedCall = NonNullable<SeenCalls['refused']>[number];
+
+/** Limit of the record. */
+const mostRefused = 100;
+
+/** Returns the next report of a node; undefined if the previous one is recent, has all callers, and the same refused calls. */
+export function nextReport(
+  nodeId: string,
+  before: SeenCalls | undefined,
+  seen: readonly CallView[],
+  nowMs: number,
+  refusedCalls: readonly RefusedCall[] = [],
+): SeenCalls | undefined {
+  const byPair = new Map(refusedCalls.map((one) => [`${one.address} ${one.source}`, one]));
+  const refused = [...byPair].sort(([a], [b]) => (a < b ? -1 : 1)).slice(0, mostRefused).map(([, one]) => one);
   const reported = (before?.calls ?? []).map((one) => ({ ...one, last_seen: parseTimestamp(one.last_seen) ?? 0 }));
   const calls = latestCalls([...reported, ...seen]).filter((one) => nowMs - one.last_seen < dayMs);
   const known = new Set(reported.map(pairOf));
   // Negative if the clock was set back.
   const ageMs = nowMs - (parseTimestamp(before?.updated_at ?? '') ?? Number.NEGATIVE_INFINITY);
-  if (ageMs >= 0 && ageMs < reportEveryMs && calls.every((one) => known.has(pairOf(one)))) return undefined;
+  const isSame = calls.every((one) => known.has(pairOf(one))) && sameJson(refused, before?.refused ?? []);
+  if (ageMs >= 0 && ageMs < reportEveryMs && isSame) return undefined;
   const now = timestamp(nowMs);
   const isWhole = ageMs < silentMs && calls.length < mostCalls;
   return {
@@ -38,6 +54,7 @@ export function nextReport(nodeId: string, before: SeenCalls | undefined, seen: 
     since: (isWhole ? before?.since : undefined) ?? now,
     updated_at: now,
     calls: calls.map((one) => ({ ...one, last_seen: timestamp(one.last_seen) })),
+    ...(refused.length > 0 && { refused }),
   };
 }
 

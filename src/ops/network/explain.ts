@@ -2,7 +2,7 @@
 import { targetSpecOf } from '#model/network/call-target.ts';
 import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
-import { wireguardRangeOf } from '#model/network/wireguard.ts';
+import { anyMeshOf } from '#model/network/wireguard.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { ClusterMeta, Node, Service } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
@@ -101,7 +101,7 @@ export async function explainCall(
     );
   const [from, to] = [calling, found].map(recordIn);
   const local = isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
-  const network = wireguardRangeOf(meta) === undefined ? 'sidecars' : 'wireguard';
+  const network = anyMeshOf(meta) === undefined ? 'sidecars' : 'wireguard';
   const node = local && source !== target ? await sharedNode(context, source, target) : undefined;
   const detour = node?.conditions?.find(({ reason }) => reason === 'local_calls_off');
   const isLocal = local && source !== target && node?.policy?.local_calls !== false && !detour;

@@ -5,7 +5,7 @@ import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import type { UnroutedCause } from '#model/network/reasons.ts';
-import { wireguardRangeOf } from '#model/network/wireguard.ts';
+import { anyMeshOf } from '#model/network/wireguard.ts';
 import { decideAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
@@ -45,7 +45,7 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
       const called = services.get(target);
       if (!called || !places.has(`${node}/${source}`) || addIfDenied(source, target, node)) continue;
       const isProxied = needsSidecars(called) || !mayCallLocally({ ...query, target }, source) || nodes.get(node)?.policy?.local_calls === false;
-      const cause: UnroutedCause = isProxied ? 'sidecars' : wireguardRangeOf(meta) === undefined ? 'no_network' : 'no_path';
+      const cause: UnroutedCause = isProxied ? 'sidecars' : anyMeshOf(meta) === undefined ? 'no_network' : 'no_path';
       if (isProxied || other !== node) add(source, target, explain('call_unrouted', { source, target, address, cause }));
     }
   }

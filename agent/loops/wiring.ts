@@ -187,7 +187,11 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
     localCalls: new LocalCalls(interfaces),
-    localPath: new LocalPath({ ...interfaces, saved: new LastKnown(files, paths.blockedNodes, ['node']), onChange: () => mark('packet-filter') }),
+    localPath: new LocalPath({
+      ...interfaces,
+      saved: new LastKnown(files, paths.blockedNodes, ['node']),
+      onChange: () => mark('packet-filter'),
+    }),
     ranges: new NodeRanges(interfaces, config),
     users: new ServiceUsers({ config, files, path: paths.users, uid }),
     marks: new Marks(files, paths.marks, () => mark('orders')),

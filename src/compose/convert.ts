@@ -159,7 +159,8 @@ function withProfiles(model: Part, enabled: ReadonlySet<string>): Part {
   return withFields(model, [...fieldsOf(model), ['services', withFields(services, active)]]);
 }
 
-const withoutSubnet = 'only containers with an ipv4_address call from this subnet; the others have addresses of their node: get container-range lists them';
+const withoutSubnet =
+  'only containers with an ipv4_address call from this subnet; the others have addresses of their node: get container-range lists them';
 
 /** Reports the options of top-level networks and volumes that are ignored. */
 function reportTopLevel(model: Part, report: Report): void {
@@ -174,7 +175,8 @@ function reportTopLevel(model: Part, report: Report): void {
           ['name', 'external', 'enable_ipv6', 'internal'].includes(key) ||
           (key === 'driver_opts' && boundDirectoryOf(part) !== undefined) ||
           (key === 'driver' && ['local', 'bridge', 'default'].includes(textOf(option)));
-        if (!isUsual && !key.startsWith('x-')) report('ignored', option, `${section}.${name}.${key}`, key === 'ipam' ? withoutSubnet : reason);
+        if (!isUsual && !key.startsWith('x-'))
+          report('ignored', option, `${section}.${name}.${key}`, key === 'ipam' ? withoutSubnet : reason);
       }
 }
 

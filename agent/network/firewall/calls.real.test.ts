@@ -25,7 +25,13 @@ let webHost: HostNet;
 let otherHost: HostNet;
 let peers: Record<'near' | 'remote' | 'web' | 'db' | 'other' | 'far', Peer>;
 
-const calls = (some: Partial<BridgeCalls>): BridgeCalls => ({ callers: [], remoteCallers: [], remoteTargets: [], sidecarPorts: [], ...some });
+const calls = (some: Partial<BridgeCalls>): BridgeCalls => ({
+  callers: [],
+  remoteCallers: [],
+  remoteTargets: [],
+  sidecarPorts: [],
+  ...some,
+});
 const routeTo = (address: string, containers: string[]) => ({
   address,
   callers: [web.bridge],
@@ -43,13 +49,19 @@ function write(root: Peer, bridges: FirewallRules['bridges'], some: Partial<Loca
 /** `web` may call `db` and `far`, which has HTTP at 8080 like `db`. */
 const writeNear = (change: Partial<LocalCallRules> = {}, isInternal = false): Promise<unknown> =>
   write(peers.near, [{ ...web, isInternal }, db, other], {
-    bridges: { [db.bridge]: calls({ callers: [web.bridge], sidecarPorts: [8080] }), [web.bridge]: calls({ remoteTargets: [far.container] }) },
+    bridges: {
+      [db.bridge]: calls({ callers: [web.bridge], sidecarPorts: [8080] }),
+      [web.bridge]: calls({ remoteTargets: [far.container] }),
+    },
     otherRanges: ranges.slice(1),
     routes: [routeTo(virtual.db, [db.container]), routeTo(virtual.far, [far.container])],
     ...change,
   });
 const writeRemote = (remoteCallers = [web.container]): Promise<unknown> =>
-  write(peers.remote, [far], { bridges: { [far.bridge]: calls({ remoteCallers, sidecarPorts: [8080] }) }, otherRanges: ranges.slice(0, 1) });
+  write(peers.remote, [far], {
+    bridges: { [far.bridge]: calls({ remoteCallers, sidecarPorts: [8080] }) },
+    otherRanges: ranges.slice(0, 1),
+  });
 
 before(async () => {
   net = await createNet();
@@ -153,7 +165,8 @@ test("an open call between machines survives new rules, and ends if the target's
 test("a test packet counts if a container answers it, and not if another machine's firewall does", async () => {
   const probe = (address: string): Promise<unknown> => peers.near.ask({ do: 'probe', pid: peers.web.pid, address });
   assert.deepEqual([await probe(db.container), await probe(far.container), await probe(other.container)], [true, true, false]);
-  const reject = 'add table ip own; add chain ip own out { type filter hook forward priority 0; }; add rule ip own out ip protocol tcp reject with tcp reset';
+  const reject =
+    'add table ip own; add chain ip own out { type filter hook forward priority 0; }; add rule ip own out ip protocol tcp reject with tcp reset';
   await inNet(`/proc/${peers.remote.pid}/ns/net`, 'nft', reject);
   assert.equal(await probe(far.container), false);
 });

@@ -1,5 +1,6 @@
 // Tests the rules with real packets: a machine with two services, another user, a neighbour on its network, and rules of other programs.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { createNet, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
@@ -98,7 +99,10 @@ before(async () => {
     'net.ipv6.conf.all.forwarding=1',
     'net.ipv4.conf.all.route_localnet=1',
   );
-  [webHost, dbHost] = [await contain(net, machine, { name: 'web', last: 13, ...web }), await contain(net, machine, { name: 'db', last: 14, ...db })];
+  [webHost, dbHost] = [
+    await contain(net, machine, { name: 'web', last: 13, ...web }),
+    await contain(net, machine, { name: 'db', last: 14, ...db }),
+  ];
   // The neighbour knows the way to everything behind the machine.
   for (const subnet of ['10.210.0.0/16', range]) await inNet(neighbour.netns, 'ip', 'route', 'add', subnet, 'via', machine.ip);
   // Rules like those of Docker and of an operator.

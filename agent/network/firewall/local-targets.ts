@@ -48,7 +48,10 @@ export class LocalTargets implements Part {
     this.#options = options;
   }
 
-  async observe({ callRules: rules, desired }: StoreReading, { ranges, view }: PacketFilterSnapshot): Promise<PacketFilterSnapshot['local']> {
+  async observe(
+    { callRules: rules, desired }: StoreReading,
+    { ranges, view }: PacketFilterSnapshot,
+  ): Promise<PacketFilterSnapshot['local']> {
     if (rules && view.known && view.value.forwarding !== undefined) {
       const here = bridgedServices([...desired.assignments, ...desired.leaving]);
       // Without WireGuard, the callers decide what to watch. With it, the instances decide who may call.
@@ -71,7 +74,9 @@ export class LocalTargets implements Part {
   }
 
   #decide(rules: CallRules, here: string[]): void {
-    const remote = this.#watches.has(all) ? [...this.#services].filter(([, { instances }]) => instances.some(({ address }) => address)) : [];
+    const remote = this.#watches.has(all)
+      ? [...this.#services].filter(([, { instances }]) => instances.some(({ address }) => address))
+      : [];
     const services = { here, elsewhere: remote.map(([service]) => service).sort() };
     if (this.#decided?.rules !== rules || !sameJson(this.#decided.services, services))
       this.#callers = callersAfter(this.#callers, services, rules);
@@ -106,7 +111,10 @@ export class LocalTargets implements Part {
     const kv = after ?? before;
     const parsed = kv && parseEntry(this.#options.clusterId, kv);
     if (!parsed) return undefined;
-    const { kind, ids: { service = '' } } = parsed.ok ? { kind: parsed.kind, ids: parsed.entry.record as { service?: string } } : parsed.invalid;
+    const {
+      kind,
+      ids: { service = '' },
+    } = parsed.ok ? { kind: parsed.kind, ids: parsed.entry.record as { service?: string } } : parsed.invalid;
     const own: Records = records.get(service) ?? { instances: new Map() };
     if (kind === 'call-target') own.target = after && parsed.ok && parsed.kind === kind ? parsed.entry.record : undefined;
     else if (!after) own.instances.delete(key);

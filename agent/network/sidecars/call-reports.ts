@@ -47,6 +47,8 @@ export class CallReports implements Part {
     const answers = await Promise.all((await sidecars()).map((sidecar) => sidecar.seenCalls()));
     const seen = answers.filter((answer) => answer !== undefined);
     if (seen.length < answers.length) return;
-    await this.#record.update((before) => Promise.resolve(nextReport(nodeId, before, [...seen.flat(), ...local.seen], clock.now(), local.refused)));
+    await this.#record.update((before) =>
+      Promise.resolve(nextReport(nodeId, before, [...seen.flat(), ...local.seen], clock.now(), local.refused)),
+    );
   }
 }

@@ -5165,6 +5165,21 @@ export interface SeenCalls {
      */
     denied?: boolean;
   }[];
+  /**
+   * Calls of this node's containers to addresses of containers, which its firewall has refused in the last minutes. `why` and `status` show them.
+   *
+   * @maxItems 100
+   */
+  refused?: {
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    source: string;
+    /**
+     * IPv4 address of its container on the bridge of its service, if other nodes can route calls to it. Observed by the agent.
+     */
+    address: string;
+  }[];
 }
 /**
  * Virtual address of a service: key `addresses/{address}`. Containers reach the service there, and its name resolves to it. The controller gives one to each service, and to each name that a service or policy mentions.
@@ -5192,6 +5207,7 @@ export interface ServiceAddress {
   stack?: string;
   aliases?: Aliases;
   networks?: Networks;
+  fixed_addresses?: FixedAddresses;
   /**
    * Set for containers of a stack. Each port that leads to them has an address of its own, and nodes refuse calls to other ports.
    */
@@ -5200,6 +5216,15 @@ export interface ServiceAddress {
    * RFC 3339 date and time with zone.
    */
   released_at?: string;
+}
+/**
+ * An IPv4 address by network. The services of the same `stack` on that network reach this one there, and get its calls from there. The container's own interface has another address.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "fixed_addresses".
+ */
+export interface FixedAddresses {
+  [k: string]: string;
 }
 /**
  * One instance: key `instances/{service}/{instance_id}`. Created by the controller or the operator. The controller copies what the agent reports (InstanceReport), and deletes it.
@@ -5693,6 +5718,7 @@ export interface Service {
   stack?: string;
   aliases?: Aliases;
   networks?: Networks;
+  fixed_addresses?: FixedAddresses;
   /**
    * `replicated`: as many instances as `replicas`. `global`: one on each node that matches `placement`.
    */

@@ -126,7 +126,8 @@ export const networkReasons = {
   ),
   remote_calls_off: row(
     { nodes: 'texts' },
-    ({ nodes }) => `calls to the containers of ${nodes.join(', ')} pass the sidecars, and calls to their addresses fail: test packets do not get through`,
+    ({ nodes }) =>
+      `calls to the containers of ${nodes.join(', ')} pass the sidecars, and calls to their addresses fail: test packets do not get through`,
     'check that those nodes run, and that their firewalls forward packets between the interface photoncloud0 and the bridges of Docker',
     'notice',
   ),

@@ -54,7 +54,11 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   ingress: { ...ofAll, redact: redactIngress },
   calls: {
     ...ofAll,
-    redact: (scope, seen) => ({ ...seen, calls: seen.calls.filter((one) => scope.hasService(one.source) || scope.hasService(one.target)), ...(seen.refused && { refused: seen.refused.filter((one) => scope.hasService(one.source)) }) }),
+    redact: (scope, seen) => ({
+      ...seen,
+      calls: seen.calls.filter((one) => scope.hasService(one.source) || scope.hasService(one.target)),
+      ...(seen.refused && { refused: seen.refused.filter((one) => scope.hasService(one.source)) }),
+    }),
   },
   'tls-report': { ...ofAll, redact: (scope, report) => ({ ...report, hosts: report.hosts.filter(hasHost(scope)) }) },
 

@@ -44,7 +44,8 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
       const { node_id: other, service: target = '' } = containers.get(address) ?? {};
       const called = services.get(target);
       if (!called || !places.has(`${node}/${source}`) || addIfDenied(source, target, node)) continue;
-      const isProxied = needsSidecars(called) || !mayCallLocally({ ...query, target }, source) || nodes.get(node)?.policy?.local_calls === false;
+      const isProxied =
+        needsSidecars(called) || !mayCallLocally({ ...query, target }, source) || nodes.get(node)?.policy?.local_calls === false;
       const cause: UnroutedCause = isProxied ? 'sidecars' : anyMeshOf(meta) === undefined ? 'no_network' : 'no_path';
       if (isProxied || other !== node) add(source, target, explain('call_unrouted', { source, target, address, cause }));
     }

@@ -80,8 +80,7 @@ export function explainService(why: Why, name: string): boolean {
   blockBarred(why, name, instances);
   blockCertificates(why, ({ host }) => entry?.record.routes?.some((route) => route.host === host) ?? false);
   if (entry) explainRoutes(why, entry.record, status);
-  for (const call of why.denied ?? [])
-    if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, call.reason);
+  for (const call of why.denied ?? []) if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, call.reason);
   if (runs[0]) blockRun(why, runs[0]);
   if (entry) blockModule(why, entry.record);
   for (const record of instances) blockInstance(why, record);

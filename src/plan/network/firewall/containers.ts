@@ -33,7 +33,10 @@ export function containerPortsOf({ assignment: { app, extra_ports: extra = [], m
 /** Returns the containers of a service on this node, also those that have only their address yet. */
 export function containersHere(snapshot: NodeSnapshot, { networks, work }: ServiceHere): Container[] {
   return work.flatMap((one) => {
-    const { assignment, memory: { address } } = one;
+    const {
+      assignment,
+      memory: { address },
+    } = one;
     const isBridged = needsMesh(snapshot, assignment) && appAbilitiesOf(assignment)?.hasOwnNetwork;
     if (!isBridged || address === undefined || !networkAt(networks, address)) return [];
     return [{ id: assignment.instance_id, node: snapshot.nodeId, address, ports: containerPortsOf(one) }];

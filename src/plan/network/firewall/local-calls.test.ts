@@ -28,7 +28,13 @@ const db = (change: Partial<Assignment> = {}): Assignment => assignment('db-0', 
 const here = (id: string, standing: CalledInstance['standing'] = 'ready'): CalledInstance => ({ id, node: nodeId, standing });
 const tcp = { isEveryPort: false, protocol: 'tcp', port: 5432, extra: [] };
 const remote = '10.213.0.2';
-const away = (change: Partial<CalledInstance> = {}): CalledInstance => ({ ...here('db-1'), node: 'other', address: remote, ports: tcp, ...change });
+const away = (change: Partial<CalledInstance> = {}): CalledInstance => ({
+  ...here('db-1'),
+  node: 'other',
+  address: remote,
+  ports: tcp,
+  ...change,
+});
 const called = (instances: CalledInstance[], change: Partial<CalledService> = {}): CalledService => ({
   instances,
   hasUnreadable: false,
@@ -40,7 +46,11 @@ const local = (instances: CalledInstance[], change: Partial<CalledService> = {})
   services: new Map([['db', called(instances, change)]]),
   isListed: true,
 });
-const ranges = (isDirect = true) => ({ own: '10.210.0.0/19', others: [{ node: 'other', range: '10.213.0.0/19', isDirect }], hasWireguard: true });
+const ranges = (isDirect = true) => ({
+  own: '10.210.0.0/19',
+  others: [{ node: 'other', range: '10.213.0.0/19', isDirect }],
+  hasWireguard: true,
+});
 
 /** `web` may call `db`, whose only instance is ready here. */
 function node(
@@ -197,7 +207,8 @@ test('a container on another node has ports only if its service is known, and ne
 
 test("a name leads to another node only over a direct path, from and to addresses in the nodes' own ranges", () => {
   const ways = (filter: Partial<PacketFilterSnapshot>): string => {
-    const { bridges, routes } = rulesOf(node({}, { local: local([here('db-0'), away()]), ranges: ranges(), ...filter })).localCalls ?? assert.fail();
+    const { bridges, routes } =
+      rulesOf(node({}, { local: local([here('db-0'), away()]), ranges: ranges(), ...filter })).localCalls ?? assert.fail();
     return `name: ${routes.flatMap(({ others }) => others.map((to) => to.address)).join()}; address: ${bridges['br-web']?.remoteTargets.join() ?? ''}`;
   };
   assert.equal(ways({}), `name: ${address},${remote}; address: ${remote}`);
@@ -210,7 +221,9 @@ test("a name leads to another node only over a direct path, from and to addresse
 
 test('a call from another node ends with its permission, and a restarted agent keeps the table until it knows the instances', () => {
   const withCaller = { ...local([here('db-0')]), services: new Map([['web', called([away({ id: 'web-1' })])]]) };
-  const [allowing, denying] = [withCaller, { ...withCaller, callers: new Map() }].map((one) => rulesOf(node({}, { local: one, ranges: ranges() })));
+  const [allowing, denying] = [withCaller, { ...withCaller, callers: new Map() }].map((one) =>
+    rulesOf(node({}, { local: one, ranges: ranges() })),
+  );
   assert.ok(allowing && denying && endsCalls(allowing, rulesOf(node())));
   const work = localInstancesOf(node({ engines: { docker: { known: true, value: [unit('db-0', { address, pid: 9 }, 'db')] } } }));
   const connection = { protocol: 'tcp', caller: remote, target: address, callerPort: 1, targetPort: 2, peer: `${remote}:1` } as const;

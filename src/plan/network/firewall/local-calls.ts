@@ -66,7 +66,8 @@ export function localCallRulesOf(
     const named = view.known && view.value.forwarding === 'open' ? namedContainers(snapshot, packetFilter, service, here) : undefined;
     const from = named?.some(({ node }) => node !== snapshot.nodeId) ? others.filter((bridge) => routed.has(bridge)) : others;
     const ways = named && (named.every(({ ports }) => ports?.isEveryPort) ? everyPort(named, sidecarPorts) : mappedPorts(named, declared));
-    if (ways && from.length > 0 && (ways.isEveryPort || destinationsOf(ways).length > 0)) rules.routes.push({ address, callers: from, ...ways });
+    if (ways && from.length > 0 && (ways.isEveryPort || destinationsOf(ways).length > 0))
+      rules.routes.push({ address, callers: from, ...ways });
   }
   const sourcesOf = (service: string): string[] => [
     ...(own.get(service) ?? []).map(({ subnet }) => subnet),
@@ -101,7 +102,11 @@ function portsByRequest(declared: readonly ContainerPorts[]): number[] {
 
 /** Returns the ways in a stack. */
 function everyPort(containers: readonly Container[], sidecarPorts: readonly number[]): Ways {
-  return { ports: sidecarPorts.map((port) => ({ port, to: [] })), others: containers.map(({ address }) => ({ address })), isEveryPort: true };
+  return {
+    ports: sidecarPorts.map((port) => ({ port, to: [] })),
+    others: containers.map(({ address }) => ({ address })),
+    isEveryPort: true,
+  };
 }
 
 /** Returns the ways outside of stacks: an extra port leads to itself, any other port to the main one. */
@@ -154,7 +159,11 @@ export function refusedConnections(
 }
 
 /** Returns those of the refused calls of this node's containers that the rules still refuse. */
-export function stillRefused(rules: FirewallRules | undefined, networks: readonly UnitNetwork[], calls: readonly AddressPair[]): RefusedCall[] {
+export function stillRefused(
+  rules: FirewallRules | undefined,
+  networks: readonly UnitNetwork[],
+  calls: readonly AddressPair[],
+): RefusedCall[] {
   return calls.flatMap(({ caller, target }) => {
     const { bridge, service: source } = networkAt(networks, caller) ?? {};
     if (bridge === undefined || source === undefined || allowsCall(rules, bridge, networkAt(networks, target)?.bridge)) return [];

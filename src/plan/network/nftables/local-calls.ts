@@ -29,11 +29,32 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
     Object.entries(rules.bridges).flatMap(([bridge, calls]) => elementsOf(calls).map((element) => `${quoted(bridge)} . ${element}`));
   const inStacks = routes.filter(({ isEveryPort }) => isEveryPort);
   const body = [
-    set('local_pairs', 'ifname . ifname', byBridge(({ callers }) => callers.map(quoted))),
-    set('remote_callers', 'ifname . ipv4_addr', byBridge(({ remoteCallers }) => remoteCallers)),
-    set('remote_targets', 'ifname . ipv4_addr', byBridge(({ remoteTargets }) => remoteTargets)),
-    set('request_ports', 'ifname . inet_service', byBridge(({ sidecarPorts }) => sidecarPorts)),
-    set('subnets', 'ipv4_addr', bridges.map(({ subnet }) => subnet), ' flags interval;'),
+    set(
+      'local_pairs',
+      'ifname . ifname',
+      byBridge(({ callers }) => callers.map(quoted)),
+    ),
+    set(
+      'remote_callers',
+      'ifname . ipv4_addr',
+      byBridge(({ remoteCallers }) => remoteCallers),
+    ),
+    set(
+      'remote_targets',
+      'ifname . ipv4_addr',
+      byBridge(({ remoteTargets }) => remoteTargets),
+    ),
+    set(
+      'request_ports',
+      'ifname . inet_service',
+      byBridge(({ sidecarPorts }) => sidecarPorts),
+    ),
+    set(
+      'subnets',
+      'ipv4_addr',
+      bridges.map(({ subnet }) => subnet),
+      ' flags interval;',
+    ),
     noting(notedSets.passed, 'ipv4_addr . ipv4_addr', 65_535, '10m'),
     // An app that scans addresses fills it, and the agent lists it before each write.
     noting(notedSets.refused, 'ipv4_addr . ipv4_addr', 1024, '10m'),
@@ -51,7 +72,9 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
       `ct mark & ${localMark} == 0 accept`,
       'iifname != @bridges oifname != @bridges accept',
       `th dport != ${probePort} update @${notedSets.passed} { ip saddr . ip daddr }`,
-      ...fixedSources.map(({ address, sources, targets }) => `ip saddr ${list(sources)} oifname ${list(targets.map(quoted))} snat ip to ${address}`),
+      ...fixedSources.map(
+        ({ address, sources, targets }) => `ip saddr ${list(sources)} oifname ${list(targets.map(quoted))} snat ip to ${address}`,
+      ),
       'snat ip to ip saddr',
     ]),
     // To the caller, a firewall's reject looks like the container's answer. But it comes from no bridge.
@@ -65,7 +88,11 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
     ...(inStacks.length === 0 ? [] : [chain('local_flows', 'filter hook prerouting priority raw', zoneRules(inStacks))]),
     // Both before the chain that leads all calls to the sidecar.
     chain('local_names', 'nat hook prerouting priority -105', ['iifname != @bridges accept', ...routes.flatMap(routeRules)]),
-    chain('redirects', 'nat hook prerouting priority -104', redirects.flatMap((one) => redirectRules(one, bridges))),
+    chain(
+      'redirects',
+      'nat hook prerouting priority -104',
+      redirects.flatMap((one) => redirectRules(one, bridges)),
+    ),
   ];
   return `table inet ${table} {\n${body.join('\n')}\n}\n`;
 }
@@ -142,7 +169,9 @@ function redirectRules({ addresses, callers, ports, refusedAt }: Redirect, bridg
     const served = namesPort === undefined ? [] : ports;
     return [
       ...served.map(({ isUdp, port, to }) => `${calls} ${isUdp ? 'udp' : 'tcp'} dport ${port} dnat ip to ${to}:${namesPort}`),
-      ...(refusedAt === undefined ? [] : [`${calls} meta l4proto { tcp, udp } dnat ip to ${refusedAt}:0`, `${calls} dnat ip to ${refusedAt}`]),
+      ...(refusedAt === undefined
+        ? []
+        : [`${calls} meta l4proto { tcp, udp } dnat ip to ${refusedAt}:0`, `${calls} dnat ip to ${refusedAt}`]),
     ];
   });
 }

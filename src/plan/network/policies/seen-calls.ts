@@ -39,7 +39,10 @@ export function nextReport(
   refusedCalls: readonly RefusedCall[] = [],
 ): SeenCalls | undefined {
   const byPair = new Map(refusedCalls.map((one) => [`${one.address} ${one.source}`, one]));
-  const refused = [...byPair].sort(([a], [b]) => (a < b ? -1 : 1)).slice(0, mostRefused).map(([, one]) => one);
+  const refused = [...byPair]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .slice(0, mostRefused)
+    .map(([, one]) => one);
   const reported = (before?.calls ?? []).map((one) => ({ ...one, last_seen: parseTimestamp(one.last_seen) ?? 0 }));
   const calls = latestCalls([...reported, ...seen]).filter((one) => nowMs - one.last_seen < dayMs);
   const known = new Set(reported.map(pairOf));

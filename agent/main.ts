@@ -68,8 +68,6 @@ import { NodeVolumes } from '#agent/explain/usage/volumes.ts';
 import { restoreWireguard, Wireguard } from '#agent/network/wireguard/wireguard.ts';
 import { Ufw } from '#agent/network/firewall/ufw.ts';
 import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
-import { hostSubnets } from '#platform/net/host-subnets.ts';
-import { wireguardInterface } from '#model/network/wireguard.ts';
 import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
@@ -142,7 +140,6 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     reboot: rebootMachine,
     localNetwork,
     wireguard: new Wireguard({ ...own, clock: systemClock, config, log, random: systemRandom, controllers }),
-    hostNetworks: () => hostSubnets(wireguardInterface),
     ufw: isAgentUnit() ? new Ufw({ ...own, clock: systemClock, config, log, random: systemRandom, apiPort: api?.apiPort }) : undefined,
     ...(asking && { signer: createSigner(asking), controllers, askLogin: (request) => askLogin(asking, request) }),
     ...(process.getuid?.() === 0 && { prepareCaddyUser: () => prepareCaddyUser(config, log) }),

@@ -47,6 +47,8 @@ export interface MachineAddresses {
    * if there is none.
    */
   towards(hosts: readonly string[]): Promise<string | undefined>;
+  /** Lists the machine's networks, without those of the WireGuard mesh. Absent: none. */
+  networks?(): Promise<Subnet[]>;
 }
 
 /** The user of the sidecars, who is not root. */
@@ -85,8 +87,6 @@ export interface AgentInterfaces extends BasePorts {
   ufw?: (Part & { conditions(): ConditionView[] }) | undefined;
   /** Absent if the agent has no machine of its own. */
   wireguard?: WireguardPart;
-  /** The networks of the machine, without those of the WireGuard mesh. */
-  hostNetworks?: () => Promise<Subnet[]>;
   /** Absent if no controller is configured. */
   signer?: Signer;
   /** The same. Never rejects. */

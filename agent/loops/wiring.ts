@@ -76,7 +76,6 @@ export function createNamedParts(wiring: Wiring) {
   const context = createApplyContext(wiring);
   const events = createEvents(wiring);
   const identity = new AgentIdentity(common);
-  common.wireguard?.onChange(() => mark('wireguard'));
   const observer = new Observer({ ...common, onLate: () => mark('late') });
   const revocations = new Revocations({ ...common, onChange: () => mark('revoked') });
   const saved = createSavedState(wiring, context.identity, revocations);
@@ -170,6 +169,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
   const { clock, clusterId, files, log, paths, prober, uid } = common;
   const bundle = new TrustBundle(files, paths.bundle);
   const secretCache = new SecretCache(common);
+  interfaces.wireguard?.onChange(() => mark('wireguard'));
   return {
     interfaces,
     config,

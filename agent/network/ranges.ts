@@ -10,7 +10,7 @@ import { containerRangesOf } from '#plan/network/addresses/routed-containers.ts'
 /** From the first assignment that needs a bridge. No record says that the cluster's ranges are used up. */
 const patienceMs = 5000;
 
-type Interfaces = Pick<AgentInterfaces, 'clock' | 'hostNetworks' | 'wireguard'>;
+type Interfaces = Pick<AgentInterfaces, 'addresses' | 'clock' | 'wireguard'>;
 
 export class NodeRanges {
   readonly #interfaces: Interfaces;
@@ -28,10 +28,10 @@ export class NodeRanges {
 
   /** Returns the last known ranges. */
   async observe({ desired: { ranges: records = [] } }: StoreReading, full: boolean): Promise<ContainerRanges> {
-    const { hostNetworks, wireguard } = this.#interfaces;
+    const { addresses, wireguard } = this.#interfaces;
     const [nodeId, pool] = [this.#config.node.node_id, this.#config.docker.network_pool];
     if (full) this.#networks = undefined;
-    if (records.some(({ node_id: id }) => id !== nodeId)) this.#networks ??= await hostNetworks?.();
+    if (records.some(({ node_id: id }) => id !== nodeId)) this.#networks ??= await addresses.networks?.();
     const ranges = containerRangesOf({ records, nodeId, pool, networks: this.#networks ?? [], direct: wireguard?.directRanges() });
     this.#own = ranges.own;
     if ((ranges.own ?? pool) !== undefined) this.#settled.resolve();

@@ -10,6 +10,7 @@ import type { MachineAddresses, MachineFacts } from '#agent/core/interfaces.ts';
 import { readPlatform } from './platform.ts';
 import { isLoopback } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { wireguardInterface } from '#model/network/wireguard.ts';
 import { wireguardTroubles } from '#plan/install/wireguard.ts';
 import { readWireguardFacts } from '#platform/system/wireguard.ts';
 
@@ -48,6 +49,7 @@ export const machineAddresses: MachineAddresses = {
       socket.on('error', ({ code }: NodeJS.ErrnoException) => end(code !== 'EADDRNOTAVAIL'));
       socket.bind({ address, port: 0, exclusive: true }, () => end(true));
     }),
+  networks: () => hostSubnets(wireguardInterface),
   async towards(hosts) {
     for (const host of [...hosts, anywhere]) {
       const address = await addressTowards(host);

@@ -1,4 +1,4 @@
-// Tests the rules for containers with real packets. A cable stands for the tunnel, and the other node has no rules, as a hostile one.
+// Tests the rules for containers with real packets. A cable replaces the tunnel, and the other node has no rules, as a hostile one.
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';

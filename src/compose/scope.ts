@@ -5,7 +5,7 @@ import type { Place, RelativePath } from '#plan/stacks/paths.ts';
 import type { Effect } from './file/findings.ts';
 import type { Variables } from './file/interpolate.ts';
 import type { Files } from './file/load.ts';
-import { type Fields, type Part, textOf } from './file/part.ts';
+import { type Fields, fieldsOf, type Part, textOf } from './file/part.ts';
 import type { ServiceName } from './names.ts';
 import { isObject } from '#model/core/json.ts';
 
@@ -74,6 +74,12 @@ export function joinPieces(a: unknown, b: unknown): unknown {
 /** Merges the run specs that several entries of a key produce. */
 export function joinRuns(runs: readonly Run[]): Piece {
   return { run: runs.reduce((all, run) => joinPieces(all, run) as Run, {}) };
+}
+
+/** Returns the variables of `environment` that have a value: their own, or else that of the project. */
+export function variablesOf(part: Part | undefined, { variables }: Project): Record<string, string> {
+  const entries = [...fieldsOf(part)].map(([name, value]) => [name, value.value === null ? variables.get(name) : textOf(value)]);
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined)) as Record<string, string>;
 }
 
 const secondsByUnit = new Map(Object.entries({ ns: 1e-9, us: 1e-6, µs: 1e-6, ms: 0.001, s: 1, m: 60, h: 3600 }));

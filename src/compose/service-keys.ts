@@ -13,7 +13,7 @@ import { dependsOn, links, restart } from './lifecycle.ts';
 import { tmpfs, volumes } from './mounts.ts';
 import { isReachedAs, withRecordNames } from './names.ts';
 import { ports } from './publish.ts';
-import { bytesOf, numberOf, type Piece, type Rule, type Scope, secondsOf } from './scope.ts';
+import { bytesOf, numberOf, type Piece, type Rule, type Scope, secondsOf, variablesOf } from './scope.ts';
 import { configs, reportReadable, secrets } from './secrets.ts';
 import { unsupported } from './unsupported.ts';
 
@@ -50,9 +50,11 @@ const envFile: Rule = (part, scope) => {
   return { run: { env: Object.fromEntries(fileVariables(part, 'env_file', scope).filter(([name]) => !own.has(name))) } };
 };
 
+/** Converts `environment`. A name without a value gets that of the project; if there is none, it unsets the variable of the image. */
 const environment: Rule = (part, { project }) => {
-  const entries = [...fieldsOf(part)].map(([name, value]) => [name, value.value === null ? project.variables.get(name) : textOf(value)]);
-  return { run: { env: Object.fromEntries(entries.filter(([, value]) => value !== undefined)) as Record<string, string> } };
+  const env = variablesOf(part, project);
+  const unset = [...fieldsOf(part).keys()].filter((name) => name !== '' && !Object.hasOwn(env, name));
+  return { run: { env, ...(unset.length > 0 && { unset_env: unset.sort() }) } };
 };
 
 const labelFile: Rule = (part, scope) => ({ run: { labels: Object.fromEntries(fileVariables(part, 'label_file', scope)) } });

@@ -156,11 +156,12 @@ function hasConfinedCalls({ container, sandbox: { capAdd, unconfined } }: UnitSp
 /** If NVIDIA's runtime is Docker's default, it gives a container the GPUs that this variable names, also if the image sets it. */
 const gpusVariable = 'NVIDIA_VISIBLE_DEVICES';
 
-function envOf(env: Record<string, string>, { gpus = [], privileged }: ContainerOptions): string[] {
-  const lines = Object.entries(env).map(([key, value]) => `${key}=${value}`);
+function envOf(env: Record<string, string>, { gpus = [], privileged, unset_env: unset = [] }: ContainerOptions): string[] {
+  // A name without a value removes the variable of the image.
+  const lines = [...unset.filter((key) => !Object.hasOwn(env, key)), ...Object.entries(env).map(([key, value]) => `${key}=${value}`)];
   // It has every device anyway.
   if (privileged) return lines;
-  return [...lines.filter((line) => !line.startsWith(`${gpusVariable}=`)), `${gpusVariable}=${gpus.join(',') || 'void'}`];
+  return [...lines.filter((line) => line.split('=', 1)[0] !== gpusVariable), `${gpusVariable}=${gpus.join(',') || 'void'}`];
 }
 
 /** Directories in memory. A read-only container gets a writable /tmp, unless it mounts its own. */

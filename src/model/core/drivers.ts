@@ -4,6 +4,7 @@ import type { Assignment, DriverName, Run } from './generated.ts';
 
 /** Fields of `run` that a container gets as they are. */
 export const plainOptions = [
+  'unset_env',
   'ipc',
   'hostname',
   'domainname',

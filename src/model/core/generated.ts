@@ -854,6 +854,14 @@ export interface Run {
     [k: string]: string;
   };
   /**
+   * Environment variables of the image that the container does not get. A value in `env` or in a secret has precedence.
+   *
+   * @maxItems 1024
+   *
+   * Items: A name of printable ASCII characters, without =
+   */
+  unset_env?: string[];
+  /**
    * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
    */
   env_file?: string;
@@ -4629,6 +4637,14 @@ export interface Run1 {
   env?: {
     [k: string]: string;
   };
+  /**
+   * Environment variables of the image that the container does not get. A value in `env` or in a secret has precedence.
+   *
+   * @maxItems 1024
+   *
+   * Items: A name of printable ASCII characters, without =
+   */
+  unset_env?: string[];
   /**
    * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
    */

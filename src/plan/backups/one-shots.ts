@@ -24,7 +24,7 @@ export interface OneShotPlace {
 export function appSpecOf(app: OrderApp, { clusterId, nodeId, orderId, secretsDirectory }: OneShotPlace): UnitSpec {
   const { image_digest: digest, resources = {}, revision = '', service, slot } = app;
   const run = resolveRun(app.run);
-  const { files, group_add, shm_bytes, tmpfs, working_dir } = containerOptionsOf(run);
+  const { files, group_add, shm_bytes, tmpfs, unset_env, working_dir } = containerOptionsOf(run);
   const { no_new_privileges: noNewPrivileges, pids_limit: pidsLimit, read_only_root: readOnlyRoot } = run.sandbox;
   return withoutUndefined({
     order: orderId,
@@ -42,7 +42,7 @@ export function appSpecOf(app: OrderApp, { clusterId, nodeId, orderId, secretsDi
     cpuMillicores: resources.cpu_millicores,
     memoryBytes: resources.memory_bytes,
     sandbox: { capAdd: capabilitiesOf(run).filter((name) => dockerCapabilities.includes(name)), noNewPrivileges, pidsLimit, readOnlyRoot },
-    container: { files, group_add, shm_bytes, tmpfs, working_dir, network: 'none', attached: true },
+    container: { files, group_add, shm_bytes, tmpfs, unset_env, working_dir, network: 'none', attached: true },
   });
 }
 

@@ -62,7 +62,7 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
     command: body.Cmd,
     // For a variable without a value, an image would get that of Podman's own process.
     unsetenvall: true,
-    env: Object.fromEntries(lines.filter((line) => line.includes('=')).map((line) => line.split(/=(.*)/s, 2))) as object,
+    env: variablesOf(lines),
     // With the label of an image, `podman auto-update` would restart any unit of the machine.
     labels: { ...body.Labels, 'io.containers.autoupdate': 'disabled', [requestedLabel]: JSON.stringify(requested) },
     terminal: body.Tty,
@@ -87,6 +87,12 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
     ...namespacesOf(body),
     ...limitsOf(host),
   };
+}
+
+/** Converts lines of `NAME=VALUE`, of which later ones have precedence. As with Docker, a name without a value unsets its variable. */
+function variablesOf(lines: readonly string[]): object {
+  const last = new Map(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string?]).map(([name, value]) => [name, value]));
+  return Object.fromEntries([...last].filter(([, value]) => value !== undefined));
 }
 
 function signalNumber(signal: string): number {

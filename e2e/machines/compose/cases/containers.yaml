@@ -38,6 +38,8 @@ services:
       EMPTY: ""
       discovery.type: single-node
       UNSET:
+      # The image sets it.
+      PORT:
       FROM_FILE: overridden
       DOLLAR: $$HOME
       INTERPOLATED: ${MISSING:-default}

@@ -203,6 +203,7 @@ const rules = {
   stop_signal: stopSignal,
   security_opt: securityOpt,
   devices,
+  device_cgroup_rules: (part) => ({ run: { device_cgroup_rules: texts(part) } }),
   runtime,
   ipc,
   tty: (part) => (isOn(part) ? { run: { tty: true } } : {}),

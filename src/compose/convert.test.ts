@@ -72,6 +72,26 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['user: "1000:1000"\nworking_dir: /srv\ngroup_add: [video, 44]', { user: '1000:1000', working_dir: '/srv', group_add: ['video', '44'] }],
   ['init: true\nread_only: "true"', { init: true, sandbox: { read_only_root: true } }],
   ['stop_signal: SIGINT\nstop_grace_period: 1m30s', { stop_signal: 'SIGINT', stop_timeout_s: 90 }],
+  ['device_cgroup_rules: ["c 188:* rmw"]', { device_cgroup_rules: ['c 188:* rmw'] }],
+  [
+    'volumes: ["/srv/a:/a:z", "/srv/b:/b:ro,Z", { type: bind, source: /srv/c, target: /c, bind: { selinux: Z } }]',
+    {
+      volumes: [
+        { source: '/srv/a', target: '/a', relabel: 'shared' },
+        { source: '/srv/b', target: '/b', read_only: true, relabel: 'private' },
+        { source: '/srv/c', target: '/c', relabel: 'private' },
+      ],
+    },
+  ],
+  [
+    'volumes: ["named:/a:Z", "/etc/localtime:/etc/localtime:ro,z"]',
+    {
+      volumes: [
+        { source: 'other', target: '/a' },
+        { source: '/etc/localtime', target: '/etc/localtime', read_only: true },
+      ],
+    },
+  ],
   ['shm_size: 64m', { shm_bytes: 67_108_864 }],
   ['shm_size: 1048576', { shm_bytes: 1_048_576 }],
   [
@@ -280,7 +300,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['volumes_from: ["container:x"]', /volumes_from is refused: container:x is not a service/],
   ['volumes_from: [web]', /volumes_from is refused: web takes its volumes from this service/],
   ['volumes: ["nothing:/cache"]', /the volume nothing is refused/],
-  ['volumes: ["data:/a:z"]', /the mode z of \/a is ignored/],
+  ['volumes: ["/mnt:/a:rshared"]', /the mode rshared of \/a is ignored/],
   ['volumes: [{ type: volume, source: data, target: /a, volume: { subpath: b } }]', /subpath is refused/],
   ['configs: [nothing]', /configs.nothing is refused/],
   ['secrets: [nothing]', /secrets.nothing is refused: it is not in the top-level secrets/],

@@ -52,8 +52,8 @@ export function withImpliedVolumes(
       scope.report('refused', item, 'volumes_from', why);
     }
     const theirs = withImpliedVolumes(other, all, declared, [...askers, scope.service]);
-    // All slots share the volume of the other service's first slot.
-    for (const { per_slot: _perSlot, ...volume } of theirs.volumes ?? [])
+    // All slots share the volume of the other service's first slot, and only that service labels its paths.
+    for (const { per_slot: _perSlot, relabel: _relabel, ...volume } of theirs.volumes ?? [])
       if (isFree(volume.target)) volumes.push({ ...volume, ...(mode === 'ro' && { read_only: true }) });
     files.push(...(theirs.files ?? []).filter(({ path }) => isFree(path)));
     // Docker Compose mounts only those with a file.

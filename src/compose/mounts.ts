@@ -16,7 +16,13 @@ interface Mount {
   target: string;
   isReadOnly: boolean;
   mustExist?: boolean;
+  relabel?: Volume['relabel'];
 }
+
+const relabels = new Map<string, Volume['relabel']>([
+  ['z', 'shared'],
+  ['Z', 'private'],
+]);
 
 export const volumes: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) => volumeOf(item, scope)));
 
@@ -35,14 +41,16 @@ function mountOf(item: Part, { report }: Scope): Mount {
   if (keys.size === 0) {
     const { modes, source = '', target } = parseMount(textOf(item));
     for (const mode of modes)
-      if (mode !== 'ro' && mode !== 'rw') report('ignored', item, `the mode ${mode} of ${target}`, 'set labels of SELinux on the machine');
-    return { type: /^[./~]/.test(source) ? 'bind' : 'volume', source, target, isReadOnly: modes.includes('ro') };
+      if (mode !== 'ro' && mode !== 'rw' && !relabels.has(mode))
+        report('ignored', item, `the mode ${mode} of ${target}`, 'the mount has the defaults of the engine');
+    const relabel = relabels.get(modes.findLast((mode) => relabels.has(mode)) ?? '');
+    return { type: /^[./~]/.test(source) ? 'bind' : 'volume', source, target, isReadOnly: modes.includes('ro'), relabel };
   }
   const mount = { source: textOf(keys.get('source')), target: textOf(keys.get('target')), isReadOnly: isOn(keys.get('read_only')) };
   const type = textOf(keys.get('type'));
   for (const kind of ['bind', 'volume'])
     for (const [name, option] of fieldsOf(keys.get(kind)))
-      if (name !== 'create_host_path' && !name.startsWith('x-'))
+      if (name !== 'create_host_path' && name !== 'selinux' && !name.startsWith('x-'))
         report(
           name === 'subpath' ? 'refused' : 'ignored',
           option,
@@ -50,7 +58,8 @@ function mountOf(item: Part, { report }: Scope): Mount {
           `${mount.target} gets the whole ${kind} without it`,
         );
   const creates = fieldsOf(keys.get('bind')).get('create_host_path');
-  return { ...mount, type, mustExist: creates !== undefined && !isOn(creates) };
+  const relabel = relabels.get(textOf(fieldsOf(keys.get('bind')).get('selinux')));
+  return { ...mount, type, mustExist: creates !== undefined && !isOn(creates), relabel };
 }
 
 function volumeOf(item: Part, scope: Scope): Run {
@@ -129,7 +138,7 @@ function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'si
  * Converts a bind mount. Unless an app can write to it, a file beside the compose file becomes a secret if it is private, and else, as
  * text, part of the record.
  */
-function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, scope: Scope): Run {
+function bindOf(item: Part, { isReadOnly, mustExist, relabel, source, target }: Mount, scope: Scope): Run {
   const { files, places } = scope.project;
   const path = files.resolve(item.source.directory, source);
   if (harmlessFiles.includes(path)) {
@@ -154,7 +163,9 @@ function bindOf(item: Part, { isReadOnly, mustExist, source, target }: Mount, sc
   // The agent would create a directory in place of a file.
   const isNeeded = placed.source.startsWith('/') && (mustExist || found?.kind === 'file');
   const access = isReadOnly ? { read_only: true } : isNeeded && found?.kind === 'file' && { file: true };
-  return { volumes: [{ ...placed, target, ...access, ...(isNeeded && { must_exist: true }) }] };
+  // The engine labels named volumes by itself.
+  const label = relabel && placed.source.startsWith('/') && { relabel };
+  return { volumes: [{ ...placed, target, ...access, ...(isNeeded && { must_exist: true }), ...label }] };
 }
 
 function relativeName(path: string, { directory }: Project): string {

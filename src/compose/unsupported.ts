@@ -12,7 +12,6 @@ export const unsupported: ReadonlyMap<string, readonly [effect: Effect, why: str
     cpu_rt_period: ['ignored', 'set cpus'],
     cpu_rt_runtime: ['ignored', 'set cpus'],
     credential_spec: ['ignored', 'it is for Windows'],
-    device_cgroup_rules: ['refused', 'name each device in devices'],
     external_links: ['ignored', 'services call each other by name'],
     isolation: ['ignored', 'it is for Windows'],
     mac_address: ['ignored', engine],

@@ -463,6 +463,8 @@ export class DockerEngine implements ContainerEngine {
     if (found.State.Running) return;
     if (lacksLimits(found.Config.Labels, missingLimits(await this.#asked())))
       throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: it lacks limits that the machine now enforces`);
+    // Not for the containers beside an app, which would take its private files from it.
+    await this.#mounts.relabel(found);
     const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies);
     await (isAttached(found) ? this.held.hold(id, start) : start());
   }

@@ -5,11 +5,13 @@ import { readdir, readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath, withRegularFile } from '#agent/grants/host-paths.ts';
+import { relabelPath } from '#agent/grants/relabel.ts';
 import { singleFile } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { mountPointsIn } from '#plan/grants/new-directories.ts';
+import { fileLabelOf } from '#plan/grants/relabel.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import type { DataPlace } from './foreign-data.ts';
 import { Pins, pinsDirectory, withLayers } from './pins.ts';
@@ -17,7 +19,9 @@ import type { DockerVolumes } from './volumes.ts';
 
 const mountsLabel = 'photoncloud.mounts';
 
-type Source = PathUse | { kind: 'volume'; name: string; isExternal: boolean; isFile?: boolean };
+type Source =
+  | (PathUse & Pick<UnitSpec['volumes'][number], 'relabel'>)
+  | { kind: 'volume'; name: string; isExternal: boolean; isFile?: boolean };
 
 const filePinSuffix = '.file';
 
@@ -81,9 +85,9 @@ export class ContainerMounts {
     const volumes = spec.volumes.flatMap(withWholeVolume);
     const { devices = [] } = container;
     const sources = [
-      ...volumes.map(({ isExternal = false, isFile, mustExist, readOnly, source }): Source => {
+      ...volumes.map(({ isExternal = false, isFile, mustExist, readOnly, relabel, source }): Source => {
         if (!source.startsWith('/')) return { kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
-        return { kind: readOnly ? 'read' : 'write', path: source, field: 'volumes', creates: !mustExist };
+        return { kind: readOnly ? 'read' : 'write', path: source, field: 'volumes', creates: !mustExist, ...(relabel && { relabel }) };
       }),
       ...devices.map(({ source }): Source => ({ kind: 'device', path: source, field: 'devices' })),
     ];
@@ -107,6 +111,14 @@ export class ContainerMounts {
         'the container does not see the file systems below a read-only path: that needs Docker 25 and Linux 5.12. Add each one as a volume',
       );
     }
+  }
+
+  /** Labels the paths of a container that ask for it. Without SELinux, it has no `MountLabel`. Throws as `relabelPath`. */
+  async relabel({ Config: config, MountLabel: mountLabel }: Docker.ContainerInspectInfo): Promise<void> {
+    if (!mountLabel) return;
+    for (const source of mountedOf(config.Labels).sources)
+      if (source.kind !== 'volume' && source.relabel)
+        await relabelPath(source.path, fileLabelOf(source.relabel, mountLabel), this.#options.ceiling);
   }
 
   /** Calls `start` for a container with these labels. Throws as `forCreate`, and `unit_broken` if only a new container is safe. */

@@ -110,6 +110,9 @@ test('an app sees the effect of each field', async () => {
     ['grep Seccomp: /proc/self/status', { sandbox: { unconfined: ['seccomp', 'apparmor', 'selinux'] } }, new RegExp(`^${ownSeccomp}$`)],
     ['/busybox readlink /proc/self/ns/ipc | /busybox tr -dc 0-9', { ipc: 'host' }, new RegExp(`^${statSync('/proc/self/ns/ipc').ino}$`)],
     ['(: >/dev/mine) 2>&1', { devices: [{ source: '/dev/fuse', target: '/dev/mine', permissions: 'r' }] }, /not permitted/],
+    ['/busybox mknod /dev/mine c 10 229; (: >/dev/mine) 2>&1', {}, /not permitted/],
+    ['/busybox mknod /dev/mine c 10 229; (: >/dev/mine) 2>&1 && echo open', { device_cgroup_rules: ['c 10:* rmw'] }, /^open$/],
+    ['echo $(/busybox tr "\\0" " " </proc/1/environ)', { unset_env: ['PATH', 'NVIDIA_VISIBLE_DEVICES'] }, /^(?!.*PATH=).*DEVICES=void/],
   ];
   for (const [script, run, expected] of cases) {
     const lines = await printed(`export PATH=/; for c in cat grep tail; do alias $c="/busybox $c"; done\n${script}`, run);

@@ -217,8 +217,8 @@ test('a container in the namespaces of another service sees and answers the same
   );
 });
 
-test('Docker gets the same requests for privileged, a raised nofile and GPUs', async () => {
-  const fields = ['Privileged', 'Ulimits', 'DeviceRequests'].map(
+test('Docker gets the same requests for privileged, a raised nofile, GPUs and rules for devices', async () => {
+  const fields = ['Privileged', 'Ulimits', 'DeviceRequests', 'DeviceCgroupRules'].map(
     (name) => `${name}={{with .HostConfig.${name}}}{{json .}}{{end}}{{println}}`,
   );
   const facts = await compare('requests', async (runner) => {

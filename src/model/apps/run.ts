@@ -123,13 +123,14 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.secrets?.length && { secrets: resolveSecrets(run.secrets) }),
     ...(run.user !== undefined && { user: run.user }),
     volumes: (run.volumes ?? []).map(
-      ({ content, external, file, local, must_exist, origin, per_slot, pool, read_only, size_bytes, source, target }) => ({
+      ({ content, external, file, local, must_exist, origin, per_slot, pool, read_only, relabel, size_bytes, source, target }) => ({
         source,
         target,
         read_only: read_only ?? false,
         ...(local === false && { local }),
         ...(external && { external }),
         ...(must_exist && { must_exist }),
+        ...(relabel && { relabel }),
         ...(file && { file }),
         ...(per_slot && { per_slot }),
         ...(pool && { pool }),

@@ -5,6 +5,7 @@ import type { Assignment, DriverName, Run } from './generated.ts';
 /** Fields of `run` that a container gets as they are. */
 export const plainOptions = [
   'unset_env',
+  'device_cgroup_rules',
   'ipc',
   'hostname',
   'domainname',

@@ -22,7 +22,7 @@ export type NodeId = string;
  */
 export type RevisionId = string;
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
+ * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
  *
  * @maxItems 512
  *
@@ -908,6 +908,10 @@ export interface Run {
      */
     must_exist?: boolean;
     /**
+     * If the engine uses SELinux, the agent labels the path and all below it before each start: `shared` for all containers, `private` for only this one. With `read_only`, it needs a grant of its own.
+     */
+    relabel?: 'shared' | 'private';
+    /**
      * The container sees only the file `file` of the named volume, at `target`. The agent must be root. For a path: it is a single file, which no backup contains.
      */
     file?: boolean;
@@ -1157,6 +1161,14 @@ export interface Run {
      */
     permissions?: string;
   }[];
+  /**
+   * Devices that the container may use by their numbers, even those that are plugged in later. The rules create no file in /dev. They need a grant.
+   *
+   * @maxItems 64
+   *
+   * Items: `TYPE MAJOR:MINOR PERMISSIONS`, such as `c 188:* rwm`
+   */
+  device_cgroup_rules?: string[];
   /**
    * GPUs, by number or id; `all` for all of them. They need a grant, and an engine that supports them.
    *
@@ -4692,6 +4704,10 @@ export interface Run1 {
      */
     must_exist?: boolean;
     /**
+     * If the engine uses SELinux, the agent labels the path and all below it before each start: `shared` for all containers, `private` for only this one. With `read_only`, it needs a grant of its own.
+     */
+    relabel?: 'shared' | 'private';
+    /**
      * The container sees only the file `file` of the named volume, at `target`. The agent must be root. For a path: it is a single file, which no backup contains.
      */
     file?: boolean;
@@ -4941,6 +4957,14 @@ export interface Run1 {
      */
     permissions?: string;
   }[];
+  /**
+   * Devices that the container may use by their numbers, even those that are plugged in later. The rules create no file in /dev. They need a grant.
+   *
+   * @maxItems 64
+   *
+   * Items: `TYPE MAJOR:MINOR PERMISSIONS`, such as `c 188:* rwm`
+   */
+  device_cgroup_rules?: string[];
   /**
    * GPUs, by number or id; `all` for all of them. They need a grant, and an engine that supports them.
    *

@@ -23,6 +23,8 @@ export function checkVolumes(run: Run, refuse: Refuse): void {
       );
     if (volume.external && volume.source.startsWith('/'))
       refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');
+    if (volume.relabel && !(volume.source.startsWith('/') && abilitiesOf(run).isContainer))
+      refuse(`$.run.volumes[${at}].relabel`, volume.relabel, 'relabel', 'is for a path in a container; leave it out');
     for (const field of ['content', 'file', 'per_slot', 'pool', 'size_bytes'] as const)
       if (volume[field] && (volume.external || (volume.source.startsWith('/') && field !== 'file')))
         refuse(`$.run.volumes[${at}].${field}`, volume[field], field, "is for the cluster's own volumes; leave it out");

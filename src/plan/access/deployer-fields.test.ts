@@ -19,7 +19,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     access: `run.driver run.user run.env_file run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases
       run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes
-      run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
+      run.device_cgroup_rules run.volumes.relabel run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.digest run.pinned_image run.args run.env run.unset_env run.volumes.target run.volumes.local run.stop_signal

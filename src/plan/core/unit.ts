@@ -95,6 +95,8 @@ interface UnitVolume {
   /** A named volume that the cluster did not create. */
   isExternal?: boolean;
   mustExist?: boolean;
+  /** For a path, with SELinux. */
+  relabel?: 'shared' | 'private';
   /** For a named volume that does not exist yet. */
   pool?: string;
   /** The container sees only the single file of a named volume. */

@@ -42,6 +42,9 @@ const executed = [
 /** Drivers that give no way to the machine's memory or disks. */
 const limitedDevices = /^\/dev\/(dri|snd|video\d|tty(USB|ACM)\d|serial|net\/tun$|fuse$|nvidia|kfd$|apex_\d|null$|zero$|u?random$)/;
 
+/** Their major numbers: video, sound, ttyACM, ttyUSB and dri. */
+const limitedRules = /^c (81|116|166|188|226):/;
+
 const limitedCapabilities: Readonly<Record<string, string>> = {
   NET_ADMIN: 'changes interfaces, routes and the packet filter of its network',
   NET_BROADCAST: 'sends broadcasts',
@@ -78,6 +81,11 @@ function partsOf(access: string): [string, string] {
     case 'read':
     case 'write':
       return describePath(value, kind === 'write');
+    case 'relabel':
+      return [
+        `new SELinux labels for ${value}`,
+        "with SELinux, containers can then use every file there, and the machine's programs may not",
+      ];
     case 'volume':
       return [`the Docker volume ${value}, which the cluster did not create`, 'uses its data, or the directory to which it is bound'];
     case 'data':
@@ -91,6 +99,11 @@ function partsOf(access: string): [string, string] {
       ];
     case 'device':
       return [`the device ${value}`, limitedDevices.test(value) ? 'uses it and its driver directly' : `may give ${fullControl}`];
+    case 'device_rule':
+      return [
+        `all devices that match ${value}`,
+        limitedRules.test(value) ? 'uses them and their drivers directly' : `may give ${fullControl}`,
+      ];
     case 'gpu':
       return [`the GPU ${value}`, 'uses it and its driver directly'];
     case 'capability':

@@ -24,9 +24,10 @@ export const harmlessFiles: readonly string[] = [
 /** Returns the host access that a run spec needs, sorted; empty if it is confined. */
 export function hostAccessOf(run: Run): string[] {
   const { devices = [], env_file: envFile, gpus = [], network, pid, privileged, sandbox, user } = run;
-  const volumes = (run.volumes ?? []).flatMap(({ external, read_only: isReadOnly, source }) => {
+  const volumes = (run.volumes ?? []).flatMap(({ external, read_only: isReadOnly, relabel, source }) => {
     if (!source.startsWith('/')) return external ? [`volume:${source}`] : [];
     if (!isReadOnly) return [`write:${normalizePath(source)}`];
+    if (relabel) return [`read:${normalizePath(source)}`, `relabel:${normalizePath(source)}`];
     return harmlessFiles.includes(source) ? [] : [`read:${normalizePath(source)}`];
   });
   const registryPort = run.image === undefined ? undefined : loopbackPortOf(registryHostOf(run.image));
@@ -34,6 +35,7 @@ export function hostAccessOf(run: Run): string[] {
     ...volumes,
     ...(envFile === undefined ? [] : [`read:${normalizePath(envFile)}`]),
     ...devices.map(({ source }) => `device:${normalizePath(source)}`),
+    ...(run.device_cgroup_rules ?? []).map((rule) => `device_rule:${rule}`),
     ...gpus.map((gpu) => `gpu:${gpu}`),
     ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
     ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
@@ -78,9 +80,9 @@ export function unitAccessOf({ extra_ports: extra = [], run }: PortsSpec): strin
   return run?.unit === undefined ? [] : [run, ...extra].flatMap(({ host_port: port }) => (port === undefined ? [] : [`loopback:${port}`]));
 }
 
-/** Returns the part of `needed` that `granted` lacks. The right to write a path includes reading it, but not the paths below it. */
+/** Returns the part of `needed` that `granted` lacks. The right to write a path includes reading and relabeling it, but not the paths below it. */
 export function accessBeyond(granted: readonly string[], needed: readonly string[]): string[] {
-  return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^read:/, 'write:')));
+  return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^(read|relabel):/, 'write:')));
 }
 
 /** Splits an access into kind and value. The value is empty for `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` and `wasi`. */

@@ -92,7 +92,9 @@ export function streamRefusal(policy: NodePolicy, stream: Stream): PolicyRefusal
 
 /** Returns the first access in `needed` that no entry of `policy.host_access` covers. */
 export function beyondCeiling(ceiling: readonly string[], needed: readonly string[]): string | undefined {
-  return needed.find((access) => !isIndirect(access) && !ceiling.some((entry) => covers(entry, access)));
+  // Without SELinux, `relabel` changes nothing. With it, the agent requires `write`.
+  const counted = needed.filter((access) => !isIndirect(access) && parseAccess(access).kind !== 'relabel');
+  return counted.find((access) => !ceiling.some((entry) => covers(entry, access)));
 }
 
 function covers(entry: string, access: string): boolean {

@@ -30,6 +30,17 @@ test("an image's variable without a value gets none, and the record's value wins
   assert.deepEqual([env, unsetenvall], [{ PATH: '/bin', A: '2=3' }, true]);
 });
 
+test('a name without a value unsets the variable of the image', () => {
+  assert.deepEqual(specOf({ Env: ['A', 'PATH'] }, { Config: { Env: ['A=1', 'B='] } })['env'], { B: '' });
+});
+
+test('a rule for devices has only the numbers that it names', () => {
+  assert.deepEqual(specOf({ HostConfig: { DeviceCgroupRules: ['c 188:* rw', 'b 8:0 r'] } })['device_cgroup_rule'], [
+    { allow: true, type: 'c', access: 'rw', major: 188 },
+    { allow: true, type: 'b', access: 'r', major: 8, minor: 0 },
+  ]);
+});
+
 test("a granted capability keeps the agent's seccomp profile; only a grant for that removes it", () => {
   const hosts = [{ CapAdd: ['NET_ADMIN'] }, { Privileged: true }, { SecurityOpt: ['seccomp=unconfined'] }];
   assert.deepEqual(

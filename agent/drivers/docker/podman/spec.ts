@@ -159,6 +159,7 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
       ...unnamed.filter(isFree).map((path) => ({ Dest: path })),
     ],
     devices: devicesOf(host).map((path) => ({ path })),
+    device_cgroup_rule: host.DeviceCgroupRules?.map(deviceRuleOf),
     shm_size: (host.IpcMode !== 'host' && host.ShmSize) || undefined,
   };
 }
@@ -180,6 +181,12 @@ function devicesOf({ Devices: devices, DeviceRequests: requests = [] }: HostConf
     });
   });
   return [...paths, ...requests.flatMap(({ DeviceIDs: ids = [] }) => ids.map((id) => `nvidia.com/gpu=${id}`))];
+}
+
+/** Converts a rule such as `c 188:* rwm`. An absent number means all. */
+function deviceRuleOf(rule: string): object {
+  const [type, major, minor, access] = rule.split(/[ :]/);
+  return { allow: true, type, access, ...(major !== '*' && { major: Number(major) }), ...(minor !== '*' && { minor: Number(minor) }) };
 }
 
 function namespaceOf(mode: string | undefined): object | undefined {

@@ -20,7 +20,7 @@ services:
     environment: { VERSION: $VERSION, KEEP: /var/lib/db /var/lib/db/data /anonymous }
   directories:
     <<: *probe
-    volumes: ["./missing:/missing", "./present:/present", "./shown:/shown:ro", "/srv/missing/deep:/absolute"]
+    volumes: ["./missing:/missing", "./present:/present:z", "./shown:/shown:ro,Z", "/srv/missing/deep:/absolute:Z"]
     environment: { VERSION: $VERSION, KEEP: /missing /present /absolute, SEE: /missing /present /shown /absolute }
   files:
     <<: *probe

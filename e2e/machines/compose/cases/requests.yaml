@@ -9,6 +9,9 @@ services:
   nofile:
     <<: *probe
     ulimits: { nofile: 2000000 }
+  rules:
+    <<: *probe
+    device_cgroup_rules: ["c 188:* rmw"]
   gpus:
     <<: *probe
     gpus: [{ device_ids: ["0"] }]

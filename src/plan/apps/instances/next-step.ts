@@ -336,12 +336,13 @@ function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network:
 
 export function volumesOf(run: ResolvedRun, { service, slot }: Pick<Assignment, 'service' | 'slot'>): UnitSpec['volumes'] {
   return runOfSlot(run, slot).volumes.map(
-    ({ content, external, file, must_exist: mustExist, origin, pool, read_only: readOnly, source, target }) => ({
+    ({ content, external, file, must_exist: mustExist, origin, pool, read_only: readOnly, relabel, source, target }) => ({
       source,
       target,
       readOnly,
       ...(external && { isExternal: true }),
       ...(mustExist && { mustExist }),
+      ...(relabel && { relabel }),
       ...(file && !source.startsWith('/') && { isFile: true }),
       ...(pool && { pool }),
       ...((origin ?? content) && { hidesImage: true }),

@@ -329,7 +329,7 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
 
     ifNative('reports a health command that passes, and the exit code and output of one that fails', async (t) => {
       const failureOf = async (instance: string, command: string[]): Promise<CheckFailure | undefined> => {
-        const check = { command, intervalMs: 200, timeoutMs: 60_000, startPeriodMs: 0, retries: 1 };
+        const check = { command, intervalMs: 200, timeoutMs: 60_000, startPeriodMs: 0, startIntervalMs: 200, retries: 1 };
         const { test, engine, unit } = await run(t, instance, schedulesChecks ? { check } : {});
         if (!schedulesChecks) return engine.check ? engine.check(instance, command, check.timeoutMs) : assert.fail('it has no check');
         await test.until('the first check', async () => ((await unit()).health?.state ?? 'starting') !== 'starting');

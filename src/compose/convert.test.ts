@@ -163,16 +163,25 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['healthcheck: { test: [NONE] }', {}, { health: { type: 'none' } }],
   ['healthcheck: { disable: false }', {}, { health: { type: 'image' } }],
   [
-    'healthcheck: { test: a | b, interval: 1m, timeout: 500ms, retries: 5, start_period: 2s }',
+    'healthcheck: { test: a | b, interval: 1m, timeout: 500ms, retries: 5, start_period: 2s, start_interval: 1s }',
     {},
-    { health: { command: ['/bin/sh', '-c', 'a | b'], interval_s: 60, timeout_s: 0.5, start_period_s: 2, unhealthy_after: 5 } },
+    {
+      health: {
+        command: ['/bin/sh', '-c', 'a | b'],
+        interval_s: 60,
+        timeout_s: 0.5,
+        start_period_s: 2,
+        start_interval_s: 1,
+        unhealthy_after: 5,
+      },
+    },
   ],
-  ['healthcheck: { test: [CMD-SHELL, a b] }', {}, { health: { command: ['/bin/sh', '-c', 'a b'] } }],
-  ['healthcheck: { test: [CMD, a, b] }', {}, { health: { command: ['a', 'b'] } }],
+  ['healthcheck: { test: [CMD-SHELL, a b] }', {}, { health: { command: ['/bin/sh', '-c', 'a b'], interval_s: 30 } }],
+  ['healthcheck: { test: [CMD, a, b] }', {}, { health: { command: ['a', 'b'], interval_s: 30 } }],
   [
     'healthcheck: { test: [CMD, wget, "http://web:80/"] }',
     { extra_hosts: { web: '127.0.0.1' } },
-    { health: { command: ['wget', 'http://web:80/'] } },
+    { health: { command: ['wget', 'http://web:80/'], interval_s: 30 } },
   ],
   [
     'cpus: 0.5\nmem_limit: 1g\npids_limit: 100',
@@ -211,7 +220,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['stop_signal: winch', { stop_signal: 'SIGWINCH' }],
   ['stop_signal: "37"', { stop_signal: 'SIGRTMIN+3' }],
   ['stop_signal: "63"', { stop_signal: 'SIGRTMAX-1' }],
-  ['healthcheck: { test: [CMD-SHELL, a, b] }', {}, { health: { command: ['/bin/sh', '-c', 'a', 'b'] } }],
+  ['healthcheck: { test: [CMD-SHELL, a, b] }', {}, { health: { command: ['/bin/sh', '-c', 'a', 'b'], interval_s: 30 } }],
   ['tty: true\nstdin_open: true\nipc: host', { tty: true, stdin_open: true, ipc: 'host' }],
   ['dns: 10.0.0.1\ndns_search: lan\ndns_opt: ["timeout:1"]', { dns: ['10.0.0.1'], dns_search: ['lan'], dns_options: ['timeout:1'] }],
   ['cpu_shares: 5\ncpuset: 0-1\nmem_reservation: 8m', { cpu_shares: 5, cpuset: '0-1', memory_reservation_bytes: 8_388_608 }],
@@ -245,7 +254,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['network_mode: none\nports: ["80:80"]', { network: 'none' }, { mesh_mode: 'none', ports: {} }],
   ['runtime: nvidia\nenvironment: ["NVIDIA_VISIBLE_DEVICES=0,2"]', { env: { NVIDIA_VISIBLE_DEVICES: '0,2' }, gpus: ['0', '2'] }],
   ['runtime: nvidia\ngpus: [{ device_ids: ["1"] }]', { gpus: ['1'] }],
-  ['healthcheck: { test: [CMD, a], retries: 120 }', {}, { health: { command: ['a'], unhealthy_after: 120 } }],
+  ['healthcheck: { test: [CMD, a], retries: 120 }', {}, { health: { command: ['a'], interval_s: 30, unhealthy_after: 120 } }],
   ['x-mine: { a: 1 }', {}],
 ];
 

@@ -23,6 +23,8 @@ function commandOf(hasKind: boolean, kind: string, rest: readonly string[]): str
   return ['/bin/sh', '-c', ...(hasKind ? rest : [kind])];
 }
 
+const dockerIntervalS = 30;
+
 /** Converts the timings and retries of a health check. As in Docker, 0 means the default. */
 function timesOf(part: Part, scope: Scope): Health {
   const keys = fieldsOf(part);
@@ -30,15 +32,14 @@ function timesOf(part: Part, scope: Scope): Health {
     const time = keys.get(name);
     return time ? secondsOf(time, `healthcheck.${name}`, scope) : 0;
   };
-  const [interval, timeout, startPeriod] = [seconds('interval'), seconds('timeout'), seconds('start_period')];
+  const [timeout, startPeriod, startInterval] = [seconds('timeout'), seconds('start_period'), seconds('start_interval')];
   const retries = keys.get('retries');
   const count = retries ? numberOf(retries, 'healthcheck.retries', scope) : 0;
-  const early = keys.get('start_interval');
-  if (early) scope.report('ignored', early, 'healthcheck.start_interval', 'the first checks run every tenth of the interval');
   return {
-    ...(interval > 0 && { interval_s: interval }),
+    interval_s: seconds('interval') || dockerIntervalS,
     ...(timeout > 0 && { timeout_s: timeout }),
     ...(startPeriod > 0 && { start_period_s: startPeriod }),
+    ...(startInterval > 0 && { start_interval_s: startInterval }),
     ...(count > 0 && { unhealthy_after: count }),
   };
 }

@@ -11,7 +11,7 @@ import type { ProbeTarget } from '#plan/apps/health/probing.ts';
 import type { RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import type { CallCount } from '#plan/explain/usage/error-rates.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
-import type { CheckFailure, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
+import type { BesideResult, CheckFailure, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 
 // ---------------------------------------------------------------- time and randomness
 
@@ -148,6 +148,8 @@ export interface Engine {
   subscribe(onChange: (instance?: string) => void): { cancel(): void };
   /** Runs the health command of an instance once. Absent for modules, and with `schedulesChecks`: the unit then has `health`. */
   check?(instance: string, command: readonly string[], timeoutMs: number): Promise<CheckFailure | undefined>;
+  /** Runs a container with `UnitSpec.order` to its end, or until the signal, and removes it. Only with `isContainer`. */
+  runBeside?(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult>;
   /** Only with `hasImage`. */
   readonly images?: ImageStore;
   /** Only with `hasOwnNetwork`. */

@@ -6,10 +6,12 @@ import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { Hooks } from './pre-stop-hooks.ts';
 import { Probes } from './probe-scheduler.ts';
 
+const snapshot = {} as NodeSnapshot;
 const work = {
   name: 'web-0',
   origin: 'assigned',
@@ -22,7 +24,7 @@ const work = {
     protocol: 'http',
     app: { addr: '127.0.0.1', port: 8080 },
   },
-  unit: { known: true, value: { id: 'u', state: 'running', startedAt: 0 } },
+  unit: { known: true, value: { id: 'u', labels: {}, state: 'running', startedAt: 0 } },
   memory: {},
 } as unknown as LocalInstance;
 
@@ -33,7 +35,7 @@ test('an exception in a probe skips only that probe', async () => {
   const probe = () => (asked++ === 0 ? Promise.reject(new Error('oops')) : Promise.resolve({ ok: true } as const));
   const prober = { probe, listeners: () => [], call: () => assert.fail('nothing is stopped') };
   const probes = new Probes({ clock, random: seededRandom(1), log: silentLog, prober, engines: {}, onChange: () => undefined });
-  probes.follow({ work: [work] });
+  probes.follow({ snapshot, work: [work] });
   await clock.advance(20_000);
   assert.ok(asked > 1);
   assert.equal(probes.states().get('web-0')?.ready, true);
@@ -49,13 +51,16 @@ test('the end of a unit ends its probe and its pre_stop; an engine that does not
     const probes = new Probes({ ...common, clock: new SimulatedClock(), random: seededRandom(1), engines: {} });
     const hooks = new Hooks({ ...common, files: {} as StateFiles, path: '' });
     const endedAfter = (...now: unknown[]): unknown[] => {
-      for (const part of [probes, hooks]) part.follow({ work: now as LocalInstance[] });
+      for (const part of [probes, hooks]) part.follow({ snapshot, work: now as LocalInstance[] });
       return signals.slice(0, 2).map((signal) => signal?.aborted);
     };
     const run = runKey((work.unit.known && work.unit.value) || assert.fail('it has a unit'));
     hooks.begin(work.name, run, { addr: '127.0.0.1', port: 8080, path: '/bye', timeoutMs: 1000 });
     assert.deepEqual(endedAfter(work), [false, false]);
     assert.deepEqual(endedAfter({ ...work, unit: { known: false } }), [false, false]);
-    assert.deepEqual(endedAfter(...(unit ? [{ ...work, unit: { known: true, value: { id: 'u', ...unit } } }] : [])), [true, true]);
+    assert.deepEqual(endedAfter(...(unit ? [{ ...work, unit: { known: true, value: { id: 'u', labels: {}, ...unit } } }] : [])), [
+      true,
+      true,
+    ]);
   }
 });

@@ -2,7 +2,7 @@
 // Guarantees: one probe at a time per instance. After a restart of the unit, its probe state starts again. Leaving instances are not
 // probed, and their late answers are ignored. An exception skips one probe.
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
-import type { ProbeState } from '#plan/core/node/snapshot.ts';
+import type { NodeSnapshot, ProbeState } from '#plan/core/node/snapshot.ts';
 import { healthOf, type ResolvedHealth } from '#model/apps/defaults.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { contain } from '#platform/exceptions.ts';
@@ -11,7 +11,8 @@ import type { BasePorts, Prober, ProbeResult, ProbeTarget, Timer } from '#platfo
 import { jittered } from '#platform/random.ts';
 import { afterProbe, firstProbeState, probePauseMs, runKey, sharedPauseMs } from '#plan/apps/health/readiness-and-crashes.ts';
 import { checkProblem } from '#plan/apps/health/container-check.ts';
-import { type CheckTarget, checkTargetOf, probeTargetOf } from '#plan/apps/health/probing.ts';
+import { type CheckTarget, checkTargetOf, type EarlyCheckTarget, probeTargetOf } from '#plan/apps/health/probing.ts';
+import { earlyCheckOf } from '#plan/apps/instances/beside.ts';
 import type { Engines } from '#agent/core/engines.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 
@@ -19,7 +20,7 @@ interface Probed {
   unit: string;
   /** When this run of the unit began, wall clock, ms; undefined if unknown. */
   startedAt: number | undefined;
-  target: ProbeTarget | CheckTarget;
+  target: ProbeTarget | CheckTarget | EarlyCheckTarget;
   health: ResolvedHealth;
   state: ProbeState;
   timer?: Timer;
@@ -34,12 +35,15 @@ export interface ProbesOptions extends BasePorts {
   onChange: (name: string) => void;
 }
 
+/** The time that a container beside an app gets for its start. */
+const besideStartMs = 30_000;
+
 /** Returns what to probe of an instance; undefined if it has no probe, is leaving, or is known not to run. */
-function desiredOf(work: LocalInstance): Omit<Probed, 'state' | 'ended'> | undefined {
+function desiredOf(snapshot: NodeSnapshot, work: LocalInstance): Omit<Probed, 'state' | 'ended'> | undefined {
   const { assignment } = work;
   const health = healthOf({ health: assignment.health, protocol: assignment.protocol ?? 'tcp' });
   const found = work.unit.known ? work.unit.value : undefined;
-  const target = checkTargetOf(work, health) ?? probeTargetOf(work, health);
+  const target = checkTargetOf(work, health) ?? probeTargetOf(work, health) ?? earlyCheckOf(snapshot, work);
   if (!target || isLeaving(work)) return undefined;
   let unit = 'elsewhere';
   if (driverOf(assignment)) {
@@ -59,16 +63,16 @@ export class Probes implements Part {
   }
 
   /** Probes exactly the instances in `work`. While an engine is unreachable, existing probes continue. */
-  follow({ work }: Pick<PassResult, 'work'>): void {
+  follow({ snapshot, work }: Pick<PassResult, 'snapshot' | 'work'>): void {
     const known = new Map(work.map((one) => [one.name, one]));
     for (const [name, probed] of this.#probed) {
       const one = known.get(name);
       if (one && !one.unit.known && !isLeaving(one)) continue;
-      if (!one || !desiredOf(one)) this.#drop(name, probed);
+      if (!one || !desiredOf(snapshot, one)) this.#drop(name, probed);
     }
     for (const one of work) {
       if (!one.unit.known && this.#probed.has(one.name)) continue;
-      const desired = desiredOf(one);
+      const desired = desiredOf(snapshot, one);
       if (desired) this.#follow(one.name, desired);
     }
   }
@@ -117,6 +121,7 @@ export class Probes implements Part {
 
   async #ask({ ended, target }: Probed): Promise<ProbeResult> {
     const { engines, prober } = this.#options;
+    if (target.type === 'beside') return this.#checkBeside(target, ended.signal);
     if (target.type !== 'command') return prober.probe(target, ended.signal);
     const engine = engines[target.driver];
     if (!engine?.check) return { ok: false, reason: `the driver ${target.driver} is off` };
@@ -129,6 +134,18 @@ export class Probes implements Part {
     }
   }
 
+  /** Runs a check beside a starting app. Only a pass counts: the engine's own checks report the failures. */
+  async #checkBeside({ driver, spec, timeoutMs }: EarlyCheckTarget, ended: AbortSignal): Promise<ProbeResult> {
+    const { clock, engines, log } = this.#options;
+    const late = new AbortController();
+    const timer = clock.after(timeoutMs + besideStartMs, () => late.abort());
+    const result = await engines[driver]?.runBeside?.(spec, AbortSignal.any([ended, late.signal])).catch((error: unknown) => {
+      log.debug({ err: error, service: spec.labels.service }, 'could not run the health check beside the app');
+    });
+    timer.cancel();
+    return result?.exitCode === 0 ? { ok: true } : { ok: false, reason: 'the health check has not passed yet' };
+  }
+
   async #probe(name: string, probed: Probed): Promise<void> {
     const { clock, random, log, onChange } = this.#options;
     const result = await this.#ask(probed);
@@ -136,7 +153,7 @@ export class Probes implements Part {
     const before = probed.state;
     const now = clock.monotonic();
     probed.state = afterProbe(before, result, probed.health, now);
-    const pauseMs = probePauseMs(probed.state, probed.health, now);
+    const pauseMs = probed.target.type === 'beside' ? probed.target.pauseMs : probePauseMs(probed.state, probed.health, now);
     this.#beginAfter(probed.state.ready ? sharedPauseMs(pauseMs, now) : jittered(random, pauseMs, 0.1), name, probed);
     if (probed.state.ready && !before.ready)
       log.debug({ instance: name, probes: probed.state.probes, duration_ms: Math.round(now - before.sinceMs) }, 'the probe succeeds');

@@ -108,33 +108,23 @@ test('a read-only container has a writable /tmp, and keeps its own', () => {
   assert.deepEqual(tmpfsOf({ volumes: [{ source: 'data', target: '/tmp', readOnly: false }] }), {});
 });
 
-const [ms, s] = [1_000_000, 1_000_000_000];
-const times = { intervalMs: 5000, timeoutMs: 30_000, startPeriodMs: 20_000, retries: 3 };
+const s = 1_000_000_000;
+const times = { intervalMs: 5000, timeoutMs: 30_000, startPeriodMs: 20_000, startIntervalMs: 1000, retries: 3 };
 
-test('an engine with a start interval checks ten times as often during the start, but at most once a second', () => {
-  const check = { command: ['/check', '-v'], ...times };
-  const body = { Test: ['CMD', '/check', '-v'], Interval: 5 * s, Timeout: 30 * s, Retries: 3, StartPeriod: 20 * s };
+test('every engine gets the interval and the retries of the service; only the start may be faster', () => {
+  const check = { command: ['/check', '-v'], ...times, intervalMs: 60_000 };
+  const body = { Test: ['CMD', '/check', '-v'], Interval: 60 * s, Timeout: 30 * s, Retries: 3, StartPeriod: 20 * s };
   assert.deepEqual(healthcheckOf(check, undefined, true), { ...body, StartInterval: s });
   assert.deepEqual(healthcheckOf(check, undefined, false), body);
-  assert.equal(healthcheckOf({ ...check, intervalMs: 30_000 }, undefined, true)?.StartInterval, 3 * s);
-  assert.equal(healthcheckOf({ ...check, intervalMs: 3000 }, undefined, true)?.StartInterval, s);
-  assert.equal(healthcheckOf({ ...check, intervalMs: 200 }, undefined, true)?.StartInterval, 200 * ms);
 });
 
-test('with a check every minute, the first one runs after five seconds on every engine, and an app may still fail for as long', () => {
-  const check = { ...times, command: ['/check'], intervalMs: 60_000, retries: 2 };
-  const [newer, older] = [true, false].map((hasStartInterval) => healthcheckOf(check, undefined, hasStartInterval));
-  assert.deepEqual([newer?.StartInterval, newer?.Interval, newer?.Retries], [5 * s, 60 * s, 2]);
-  assert.deepEqual([older?.StartInterval, older?.Interval, older?.Retries], [undefined, 5 * s, 24]);
-});
-
-test("an image's own times count; without them, the first check does not wait for Docker's half minute", () => {
+test("an image's own times count", () => {
   const Test = ['CMD', '/own'];
   assert.deepEqual(healthcheckOf(times, { Test }, true), { StartPeriod: 20 * s, StartInterval: s });
-  assert.deepEqual(healthcheckOf(times, { Test }, false), { StartPeriod: 20 * s, Interval: 5 * s });
+  assert.deepEqual(healthcheckOf(times, { Test }, false), { StartPeriod: 20 * s });
   const own = { Test, StartPeriod: 300 * s, StartInterval: 2 * s, Interval: 60 * s };
   assert.deepEqual(healthcheckOf(times, own, true), { StartPeriod: 300 * s, StartInterval: 2 * s });
-  assert.deepEqual(healthcheckOf(times, own, false), { StartPeriod: 300 * s, Interval: 5 * s, Retries: 36 });
+  assert.deepEqual(healthcheckOf(times, own, false), { StartPeriod: 300 * s });
   assert.equal(healthcheckOf(times, undefined, true), undefined);
 });
 

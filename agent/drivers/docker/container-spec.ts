@@ -187,38 +187,22 @@ function bindingsOf({ publications = [], publish, publishExtra = [] }: UnitSpec)
 }
 
 const nanosPerMs = 1_000_000;
-/** Each check starts a process in the container, which takes the engine about 100 ms of processor time. */
-const leastStartIntervalMs = 1000;
-
-/** A started app waits at most this long for its first check. It is Docker's default for `start_interval`. */
-const mostStartIntervalMs = 5000;
-const dockerRetries = 3;
 
 /**
  * Returns the health check of a container; undefined if neither the service nor the image has one. `hasStartInterval`: the engine can check
- * more often until the first pass. Others make the first check after a whole interval, for which Docker's default is half a minute.
+ * more often until the first pass.
  */
 export function healthcheckOf(check: UnitCheck, ofImage: HealthConfig | undefined, hasStartInterval: boolean): HealthConfig | undefined {
-  const { command, intervalMs, retries } = check;
-  const [interval, timeout, startPeriod] = [intervalMs * nanosPerMs, check.timeoutMs * nanosPerMs, check.startPeriodMs * nanosPerMs];
-  const early = Math.min(intervalMs, mostStartIntervalMs, Math.max(leastStartIntervalMs, intervalMs / 10)) * nanosPerMs;
-  const start = { StartInterval: ofImage?.StartInterval || early };
-  if (command) {
-    const own = { Test: ['CMD', ...command], Interval: interval, Timeout: timeout, Retries: retries, StartPeriod: startPeriod };
-    return { ...own, ...(hasStartInterval ? start : shortInterval(interval, retries)) };
-  }
-  // The engine takes all other fields from the image.
-  if (!ofImage?.Test?.length) return undefined;
-  return {
-    StartPeriod: ofImage.StartPeriod || startPeriod,
-    ...(hasStartInterval ? start : shortInterval(ofImage.Interval || interval, ofImage.Retries || dockerRetries)),
+  const { command, retries } = check;
+  const nanos = (ms: number): number => Math.round(ms * nanosPerMs);
+  const start = {
+    StartPeriod: ofImage?.StartPeriod || nanos(check.startPeriodMs),
+    ...(hasStartInterval && { StartInterval: ofImage?.StartInterval || nanos(check.startIntervalMs) }),
   };
-}
-
-/** Replaces a long interval by a short one with more retries: the first check runs sooner, and an app may fail for as long as before. */
-function shortInterval(interval: number, retries: number): HealthConfig {
-  const most = mostStartIntervalMs * nanosPerMs;
-  return interval <= most ? { Interval: interval } : { Interval: most, Retries: Math.ceil((retries * interval) / most) };
+  if (command)
+    return { Test: ['CMD', ...command], Interval: nanos(check.intervalMs), Timeout: nanos(check.timeoutMs), Retries: retries, ...start };
+  // The engine takes all other fields from the image.
+  return ofImage?.Test?.length ? start : undefined;
 }
 
 interface Circumstances {

@@ -10,7 +10,7 @@ import { canReadPrivateFiles, type EngineInfo, hasUsualSeccomp, missingLimits } 
 import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import type { FileMount } from '#plan/core/unit.ts';
+import type { BesideResult, FileMount } from '#plan/core/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
 import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from './client.ts';
 import { DataRoot } from './data-root.ts';
@@ -498,6 +498,10 @@ export class DockerEngine implements ContainerEngine {
       const address = isAddressTaken(error) ? fixedAddressOf(found) : undefined;
       throw engineError(error, `start container ${short}`, address === undefined ? {} : { address });
     }
+  }
+
+  runBeside(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult> {
+    return this.oneShots.runBeside(spec, signal);
   }
 
   async signal(id: string, signal: string): Promise<void> {

@@ -11,13 +11,13 @@ import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import type { UnitCheck, UnitHealth } from '#plan/core/unit.ts';
+import type { UnitCheck, UnitHealth, UnitSpec } from '#plan/core/unit.ts';
 import type { ContainerEngine } from '#platform/ports.ts';
 import { DockerEngine } from './engine.ts';
 
 const clusterId = `hc-${randomBytes(3).toString('hex')}`;
 const checkedImage = 'localhost/checked-app:1';
-const times = { intervalMs: 1000, timeoutMs: patienceMs, startPeriodMs: 1500, retries: 2 };
+const times = { intervalMs: 1000, timeoutMs: patienceMs, startPeriodMs: 1500, startIntervalMs: 1000, retries: 2 };
 /** Passes if the file exists, and prints its content or the reason. */
 const readsFile = ['/busybox', 'cat', '/state/ok'];
 
@@ -56,14 +56,11 @@ describe('health checks in containers', () => {
     await rm(dir, { recursive: true });
   });
 
+  const labels = { cluster: clusterId, node: 'n', service: 'web', instance: 'web-0', revision: 'r1' };
+  const specOf = (image: string): UnitSpec => unitSpec({ labels, image, volumes: [{ source: dir, target: '/state', readOnly: true }] });
+
   async function start(image: string, check: UnitCheck | undefined): Promise<string> {
-    const spec = unitSpec({
-      labels: { cluster: clusterId, node: 'n', service: 'web', instance: 'web-0', revision: 'r1' },
-      image,
-      volumes: [{ source: dir, target: '/state', readOnly: true }],
-      ...(check && { check }),
-    });
-    const id = await engine.create(spec);
+    const id = await engine.create({ ...specOf(image), ...(check && { check }) });
     await engine.start(id);
     return id;
   }
@@ -71,6 +68,17 @@ describe('health checks in containers', () => {
   const health = async (): Promise<UnitHealth | undefined> => (await engine.list())[0]?.health;
   const reaches = (state: UnitHealth['state']): Promise<unknown> =>
     waitFor(`the container to be ${state}`, async () => (await health())?.state === state);
+
+  /** Waits for a pass long before the first interval has ended: by the engine, or else as the agent gets it, beside the app. */
+  async function passesEarly(id: string): Promise<void> {
+    const { late } = (await health()) ?? {};
+    const { Config } = await docker.getContainer(id).inspect();
+    if (Config.Healthcheck?.StartInterval) return void (await reaches('healthy'));
+    assert.deepEqual(late?.command, readsFile);
+    const container = { join: { service: 'web', network: true, pid: true }, attached: true };
+    const beside = { labels: { ...labels, instance: 'beside' }, order: 'beside', joined: id, command: late.command, container };
+    assert.equal((await engine.runBeside?.({ ...specOf(Config.Image), ...beside }, AbortSignal.timeout(patienceMs)))?.exitCode, 0);
+  }
 
   it('a command fails, passes and fails again; each change is an event, and the last output is kept', async () => {
     const events: (string | undefined)[] = [];
@@ -116,21 +124,23 @@ describe('health checks in containers', () => {
 
   it('the check of an image counts, with its own retries, and does not wait for the interval of half a minute', async () => {
     await writeFile(join(dir, 'ok'), '');
-    const id = await start(checkedImage, times);
-    await reaches('healthy');
+    const id = await start(checkedImage, { ...times, startPeriodMs: patienceMs });
+    await passesEarly(id);
     const { Config } = await docker.getContainer(id).inspect();
     assert.deepEqual(Config.Healthcheck?.Test, ['CMD', ...readsFile]);
     assert.equal(Config.Healthcheck.Retries, 1);
-    assert.equal(Config.Healthcheck.StartInterval ?? Config.Healthcheck.Interval, times.intervalMs * 1_000_000);
+    assert.equal(Config.Healthcheck.Interval, undefined);
     await engine.remove(id);
     await start(benchImage, times);
     assert.equal(await health(), undefined, 'an image without a check has no health');
   });
 
-  it('with a check every hour, a started app is healthy without that wait', async () => {
+  it('with a check every hour, a started app passes without that wait, and the engine keeps that interval', async () => {
     await writeFile(join(dir, 'ok'), '');
-    await start(benchImage, { command: readsFile, ...times, intervalMs: 3_600_000, startPeriodMs: patienceMs });
-    await reaches('healthy');
+    const id = await start(benchImage, { command: readsFile, ...times, intervalMs: 3_600_000, startPeriodMs: patienceMs });
+    await passesEarly(id);
+    const { Interval, Retries } = (await docker.getContainer(id).inspect()).Config.Healthcheck ?? {};
+    assert.deepEqual([Interval, Retries], [3600e9, times.retries]);
   });
 
   it('the health survives a restart of dockerd beside running containers', async () => {

@@ -1,6 +1,7 @@
 // Converts the engine's description of a container to a Unit. Pure.
 import type Docker from 'dockerode';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
+import { mostStartIntervalS } from '#plan/apps/health/container-check.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
 import type { Unit, UnitState } from '#platform/ports.ts';
 import type { CheckFailure, UnitHealth } from '#plan/core/unit.ts';
@@ -24,7 +25,8 @@ export function joinedId({ HostConfig: host }: Docker.ContainerInspectInfo): str
 }
 
 const healthStates = ['starting', 'healthy', 'unhealthy'] as const;
-const defaultTimeoutMs = 30_000;
+/** Docker's default for both the interval and the timeout. */
+const defaultMs = 30_000;
 const nanosPerMs = 1_000_000;
 
 /** Returns the health of a running container; undefined if it has no health check. */
@@ -35,8 +37,22 @@ function healthOf({ State, Config }: Docker.ContainerInspectInfo): UnitHealth | 
   const last = health.Log?.at(-1);
   // The engine keeps the results of previous starts.
   const failed = last && last.ExitCode !== 0 && Date.parse(last.Start) >= Date.parse(StartedAt);
-  const timeoutMs = (Config.Healthcheck?.Timeout ?? 0) / nanosPerMs || defaultTimeoutMs;
-  return { state, failures: health.FailingStreak, ...(failed && { failure: failureOf(last, timeoutMs) }) };
+  const timeoutMs = (Config.Healthcheck?.Timeout ?? 0) / nanosPerMs || defaultMs;
+  const command = state === 'starting' ? lateCommandOf(Config) : undefined;
+  return {
+    state,
+    failures: health.FailingStreak,
+    ...(failed && { failure: failureOf(last, timeoutMs) }),
+    ...(command && { late: { command, timeoutMs } }),
+  };
+}
+
+/** Returns the health command of a container whose engine waits a long interval for it, even during the start. */
+function lateCommandOf(config: Docker.ContainerInspectInfo['Config'] & { Shell?: string[] | null }): string[] | undefined {
+  const { Interval: interval = 0, StartInterval: early, Test: [kind, ...words] = [] } = config.Healthcheck ?? {};
+  if (early || (interval / nanosPerMs || defaultMs) <= 1000 * mostStartIntervalS) return undefined;
+  if (kind === 'CMD-SHELL') return [...(config.Shell ?? ['/bin/sh', '-c']), ...words];
+  return kind === 'CMD' && words.join() !== '' ? words : undefined;
 }
 
 type CheckResult = NonNullable<Docker.ContainerInspectInfo['State']['Health']>['Log'][number];

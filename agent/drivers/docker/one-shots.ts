@@ -1,10 +1,11 @@
-// Containers that run once for an order: dumps, loads and hooks.
+// Containers that run once: dumps, loads and hooks of an order, and commands beside an app.
 // Guarantees: each passes the checks of an app's container. Docker keeps none of its output. It is removed with its unnamed volumes.
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
 import { outputStreams } from '#api/debug-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { BesideResult } from '#plan/core/unit.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { imageVolumesOf, labelNames, orderOf } from './container-spec.ts';
 import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
@@ -27,6 +28,8 @@ const keptErrorBytes = 8192;
 export class DockerOneShots implements OneShots {
   readonly #options: OneShotOptions;
   #starting = 0;
+  /** The `order` of each container of `runBeside`. */
+  readonly #beside = new Set<string | undefined>();
 
   constructor(options: OneShotOptions) {
     this.#options = options;
@@ -47,8 +50,32 @@ export class DockerOneShots implements OneShots {
     };
   }
 
-  async run(spec: UnitSpec, { input, output }: OneShotStreams, signal: AbortSignal): ReturnType<OneShots['run']> {
-    const remove = (): Promise<void> => this.remove((order) => order === spec.order);
+  async runBeside(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult> {
+    let printed = Buffer.alloc(0);
+    let changed: string[] = [];
+    const output = (bytes: Buffer): Promise<void> => {
+      printed = Buffer.concat([printed, bytes]).subarray(-keptErrorBytes);
+      return Promise.resolve();
+    };
+    this.#beside.add(spec.order);
+    try {
+      const { code, errors } = await this.run(spec, { output }, signal, async (container) => {
+        changed = ((await container.changes()) as { Path: string }[] | null)?.map(({ Path }) => Path) ?? [];
+      });
+      return { exitCode: code, output: errors.trim() || printed.toString(), changed };
+    } finally {
+      this.#beside.delete(spec.order);
+    }
+  }
+
+  /** `onSuccess`: called before the removal, if the exit code is 0. */
+  async run(
+    spec: UnitSpec,
+    { input, output }: OneShotStreams,
+    signal: AbortSignal,
+    onSuccess?: (container: Docker.Container) => Promise<void>,
+  ): ReturnType<OneShots['run']> {
+    const remove = (): Promise<void> => this.#remove((order) => order === spec.order);
     let socket: Duplex | undefined;
     const end = (): void => void socket?.destroy();
     await remove();
@@ -65,6 +92,7 @@ export class DockerOneShots implements OneShots {
         if (stream === outputStreams.stderr) errors = Buffer.concat([errors, bytes]).subarray(-keptErrorBytes);
       });
       const { StatusCode: code } = (await started.container.wait({ abortSignal: signal })) as { StatusCode: number };
+      if (code === 0) await onSuccess?.(started.container);
       return { code, errors: errors.toString() };
     } catch (thrown) {
       if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
@@ -91,7 +119,12 @@ export class DockerOneShots implements OneShots {
     }
   }
 
-  async remove(isSelected: (orderId: string) => boolean): Promise<void> {
+  remove(isSelected: (orderId: string) => boolean): Promise<void> {
+    // No order has such a container, so the search for those of ended orders selects it.
+    return this.#remove((order) => !this.#beside.has(order) && isSelected(order));
+  }
+
+  async #remove(isSelected: (orderId: string) => boolean): Promise<void> {
     const { clusterId, docker, nodeId } = this.#options;
     try {
       for (const { Id, Labels } of await docker.listContainers({ all: true, filters: { label: [`${labelNames.cluster}=${clusterId}`] } })) {

@@ -154,7 +154,8 @@ if (hasControllers)
     const facts = await compare('containers', async (runner) => {
       await inProject(runner, 'containers', runner.up('containers'));
       const labels = `docker inspect --format '{{range $name, $value := .Config.Labels}}label {{$name}}={{$value}}{{println}}{{end}}' $id`;
-      return factsOf(runner, 'containers', `${labels} | grep -v '^label \\(com.docker.compose\\|photoncloud\\)\\.'; ${report}`);
+      const check = `docker inspect --format 'check={{json .Config.Healthcheck}}' $id`;
+      return factsOf(runner, 'containers', `${check}; ${labels} | grep -v '^label \\(com.docker.compose\\|photoncloud\\)\\.'; ${report}`);
     });
     assert.deepEqual([facts.get('identity: user'), facts.get('limits: processes')], ['1000:1000 1000 50', '100']);
   });

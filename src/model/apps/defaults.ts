@@ -4,7 +4,7 @@ import { claimedPortsOf, type PortsSpec } from '#model/network/ports.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 
 /** `restart_after_s` has no default: without it an unhealthy instance keeps running. `max_status` is only for `http`. */
-export type ResolvedHealth = t.Health & Required<Omit<t.Health, 'restart_after_s' | 'command' | 'max_status'>>;
+export type ResolvedHealth = t.Health & Required<Omit<t.Health, 'restart_after_s' | 'start_interval_s' | 'command' | 'max_status'>>;
 
 /**
  * Returns the health check of a service with its defaults; without a `protocol`, it has no port to probe. For a gRPC probe, `path` is the
@@ -26,6 +26,7 @@ export function healthOf(service: Pick<t.Service, 'health'> & { protocol: t.Serv
     healthy_after: health.healthy_after ?? 1,
     unhealthy_after: health.unhealthy_after ?? 3,
     start_period_s: health.start_period_s ?? 30,
+    ...(health.start_interval_s !== undefined && { start_interval_s: health.start_interval_s }),
     ...(health.restart_after_s !== undefined && { restart_after_s: health.restart_after_s }),
   };
 }

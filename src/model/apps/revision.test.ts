@@ -133,6 +133,7 @@ test('a revision changes with each field that it covers, and with no other field
     { ...base, health: { command: ['a'] } },
     { ...base, health: { command: ['b'] } },
     { ...base, health: { command: ['a'], interval_s: 6 } },
+    { ...base, health: { command: ['a'], start_interval_s: 2 } },
   ];
   const digests = new Set([base, ...changes].map((service) => revisionOf(service)));
   assert.equal(digests.size, changes.length + 1);

@@ -48,8 +48,8 @@ export function canonicalRun(given: Run): Run {
 
 /** Returns the settings of a health check that are part of the container; undefined without a command. */
 function commandCheck(service: Pick<Service, 'health' | 'protocol'>): object | undefined {
-  const { command, interval_s, timeout_s, unhealthy_after, start_period_s } = healthOf(service);
-  return command && { command, interval_s, timeout_s, unhealthy_after, start_period_s };
+  const { command, interval_s, timeout_s, unhealthy_after, start_period_s, start_interval_s } = healthOf(service);
+  return command && { command, interval_s, timeout_s, unhealthy_after, start_period_s, start_interval_s };
 }
 
 function byTarget<T extends { target: string }>(mounts: readonly T[]): T[] {

@@ -1406,6 +1406,10 @@ export interface Health {
    */
   start_period_s?: number;
   /**
+   * Seconds between probes in the start period, until the first pass. Default: about a tenth of `interval_s`.
+   */
+  start_interval_s?: number;
+  /**
    * Seconds unhealthy until the instance is restarted; absent: never. Counts from the last time it was ready, or from the end of its start period.
    */
   restart_after_s?: number;
@@ -5477,6 +5481,10 @@ export interface Health1 {
    * Seconds after the start in which failures do not count and probes run up to ten times as often.
    */
   start_period_s?: number;
+  /**
+   * Seconds between probes in the start period, until the first pass. Default: about a tenth of `interval_s`.
+   */
+  start_interval_s?: number;
   /**
    * Seconds unhealthy until the instance is restarted; absent: never. Counts from the last time it was ready, or from the end of its start period.
    */

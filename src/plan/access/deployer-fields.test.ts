@@ -38,7 +38,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     harmless: `name mtls_required metadata mode replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
       networks udp_ports routes.protocol databases.server databases.env databases.name
       placement.preferences.constraint placement.preferences.weight
-      placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
+      health.start_interval_s placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
       health.max_status health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge
       update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port routes.tls routes.tls_secret upstreams.service
       upstreams.port upstreams.bind traffic.timeout_ms traffic.try_timeout_ms traffic.retries traffic.max_requests traffic.queue_ms

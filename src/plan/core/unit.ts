@@ -32,6 +32,8 @@ export interface UnitHealth {
   failures: number;
   /** The last check since the start of the container, if it failed. */
   failure?: CheckFailure;
+  /** The check, while the container is starting and its engine waits a long interval for each one: Podman, and Docker before 25. */
+  late?: { command: string[]; timeoutMs: number };
 }
 
 /** A container or process of the agent, as observed. */
@@ -70,12 +72,23 @@ export interface Unit {
   health?: UnitHealth;
 }
 
+/** How a container beside an app has ended. */
+export interface BesideResult {
+  exitCode: number;
+  /** The end of its output. */
+  output: string;
+  /** The paths outside of its mounts that differ from its image, with the directories above them. */
+  changed: string[];
+}
+
 /** The health check of a new container. Without `command` it is that of the image, whose own times and retries count. */
 export interface UnitCheck {
   command?: string[];
   intervalMs: number;
   timeoutMs: number;
   startPeriodMs: number;
+  /** Between the checks of the start period, until the first pass. */
+  startIntervalMs: number;
   /** Failures in a row until the container is unhealthy. */
   retries: number;
 }
@@ -164,7 +177,7 @@ export interface UnitSpec {
   /** Absent: that of the image, or else SIGTERM. */
   stopSignal?: string;
   check?: UnitCheck;
-  /** The order for which a container runs. The agent does not take it for an app. */
+  /** The order for which a container runs, or another id of its work beside an app. The agent does not take it for an app. */
   order?: string;
   /** The unit starts only once. Its exit code must stay available to the next agent too. */
   once?: boolean;

@@ -102,7 +102,8 @@ function signalNumber(signal: string): number {
 
 /** Merges the health checks of body and image, because Podman takes one of them whole. If the agent needs none, it runs none. */
 function healthOf(own: HealthConfig | undefined, ofImage: HealthConfig | null | undefined): HealthConfig {
-  const given = [ofImage, own].flatMap((one) => Object.entries(one ?? {}).filter(([, value]) => value));
+  // Podman ignores a start interval, but may report it.
+  const given = [ofImage, own].flatMap((one) => Object.entries(one ?? {}).filter(([name, value]) => value && name !== 'StartInterval'));
   const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(given) };
   return own && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
 }

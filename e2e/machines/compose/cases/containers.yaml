@@ -73,7 +73,7 @@ services:
     dns: [192.0.2.53]
     dns_search: [example.test]
     dns_opt: ["ndots:2"]
-    healthcheck: { test: [CMD, "true"], interval: 1s }
+    healthcheck: { test: [CMD, "true"], interval: 40s, timeout: 9s, retries: 4, start_period: 5m, start_interval: 2s }
   hardened:
     <<: *probe
     read_only: true

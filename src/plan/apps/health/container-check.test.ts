@@ -88,6 +88,15 @@ test("a container's own check counts only if the service asks for it", () => {
     intervalMs: 5000,
     timeoutMs: 30_000,
     startPeriodMs: 30_000,
+    startIntervalMs: 1000,
     retries: 4,
   });
+});
+
+test('during the start, checks run ten times as often, at most once a second and at least every five, unless the service sets that', () => {
+  const healths = [{ interval_s: 0.2 }, { interval_s: 3 }, { interval_s: 30 }, { interval_s: 600 }, { start_interval_s: 8 }];
+  assert.deepEqual(
+    healths.map((health) => containerCheckOf(assignment('a', { health: { ...command, ...health } }))?.startIntervalMs),
+    [200, 1000, 3000, 5000, 8000],
+  );
 });

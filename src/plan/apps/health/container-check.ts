@@ -9,12 +9,18 @@ import type { CheckFailure, UnitCheck } from '#plan/core/unit.ts';
 import { firstProbeState, runKey } from './readiness-and-crashes.ts';
 import { lastOutputLine } from './last-output.ts';
 
+/** Each check starts a process in the container, which takes the engine about 100 ms of processor time. */
+const leastStartIntervalS = 1;
+/** A started app waits at most this long for its first check. It is Docker's default for `start_interval`. */
+export const mostStartIntervalS = 5;
+
 /** Returns the check that Docker runs in a new container; undefined if the agent probes the app from outside. */
 export function containerCheckOf({ health, protocol = 'tcp' }: Pick<Assignment, 'health' | 'protocol'>): UnitCheck | undefined {
-  const { type, command, interval_s, timeout_s, unhealthy_after, start_period_s } = healthOf({ health, protocol });
+  const { type, command, interval_s, timeout_s, unhealthy_after, start_period_s, start_interval_s } = healthOf({ health, protocol });
   if (type !== 'command' && type !== 'image') return undefined;
+  const early = start_interval_s ?? Math.min(interval_s, mostStartIntervalS, Math.max(leastStartIntervalS, interval_s / 10));
   const times = { intervalMs: 1000 * interval_s, timeoutMs: 1000 * timeout_s, startPeriodMs: 1000 * start_period_s };
-  return { ...(command && { command }), ...times, retries: unhealthy_after };
+  return { ...(command && { command }), ...times, startIntervalMs: 1000 * early, retries: unhealthy_after };
 }
 
 /** Returns the health of an app after this observation. `probed`: the result of the agent's own probes, if there are any. */
@@ -31,7 +37,7 @@ export function probeStateOf(
   const { state, failures, failure } = unit.health;
   const run = runKey(unit);
   const before = memory.probe?.unit === run ? memory.probe : firstProbeState(run, false, nowMs);
-  const ready = state === 'healthy' || (state === 'starting' && before.ready);
+  const ready = state === 'healthy' || (state === 'starting' && (before.ready || (probed?.unit === run && probed.ready)));
   const next = { unit: run, ready, probes: before.probes, sinceMs: before.sinceMs, upSinceMs: before.upSinceMs };
   if (ready) return { ...next, passes: 1, failures: 0 };
   const unreadySinceMs = before.ready ? nowMs : before.unreadySinceMs;

@@ -7,7 +7,7 @@ import type { Assignment, DriverName } from '#model/core/generated.ts';
 import { type AppEndpoint, appEndpoint, type ReachedApp } from '#plan/network/addresses/container-addresses.ts';
 import { listens } from '#plan/core/node/local-instance.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';
-import { dockerDns } from '#plan/core/unit.ts';
+import { dockerDns, type UnitSpec } from '#plan/core/unit.ts';
 import type { Listener } from '#plan/network/tunnels/target.ts';
 
 /** One probe over the network. */
@@ -30,6 +30,16 @@ export interface CheckTarget {
   instance: string;
   command: readonly string[];
   timeoutMs: number;
+}
+
+/** The health check of a starting app, in a container beside it. */
+export interface EarlyCheckTarget {
+  type: 'beside';
+  driver: DriverName;
+  spec: UnitSpec;
+  timeoutMs: number;
+  /** Until the next one, if it fails. */
+  pauseMs: number;
 }
 
 interface ProbedApp extends ReachedApp {

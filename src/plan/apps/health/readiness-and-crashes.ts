@@ -48,10 +48,11 @@ export function afterProbe(
   };
 }
 
-/** Returns the pause until the next probe. During the start period it grows from 25 ms to a tenth of the interval. */
+/** Returns the pause until the next probe. During the start period, by default it grows from 25 ms to a tenth of the interval. */
 export function probePauseMs(state: ProbeState, health: ResolvedHealth, nowMs: number): number {
   const intervalMs = health.interval_s * 1000;
   if (!starting(state, health, nowMs)) return intervalMs;
+  if (health.start_interval_s !== undefined) return 1000 * health.start_interval_s;
   return Math.min(intervalMs / 10, 25 * 2 ** Math.min(state.probes, 20));
 }
 

@@ -352,7 +352,8 @@ export function volumesOf(run: ResolvedRun, { service, slot }: Pick<Assignment, 
   );
 }
 
-function unitSpecOf(
+/** Returns the spec of an instance's container or process. */
+export function unitSpecOf(
   snapshot: NodeSnapshot,
   { assignment, joining, memory, name }: LocalInstance,
   network: UnitNetwork | undefined,

@@ -167,6 +167,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     // Before `actions`: they follow without a wait, and their timers end before the grace time begins.
     new PassEvents(interfaces, named.events),
     named.probes,
+    named.context.postStarts,
     named.listening,
     named.drains,
     named.dependencies,

@@ -22,6 +22,7 @@ import type { LocalTargets } from '#agent/network/firewall/local-targets.ts';
 import type { FilterObserver } from '#agent/network/firewall/observe.ts';
 import type { ImageCleaner } from '#agent/images/image-cleaner.ts';
 import type { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
+import type { PostStarts } from '#agent/apps/post-starts.ts';
 import type { NodeIdentity } from '#agent/certificates/node-certificate.ts';
 import type { DiskWatch } from '#agent/volumes/disk-watch.ts';
 import type { TaskOutputs } from '#agent/jobs/job-output.ts';
@@ -52,6 +53,7 @@ export interface ApplyContext {
   cleaner: ImageCleaner;
   disks: DiskWatch;
   hooks: Hooks;
+  postStarts: PostStarts;
   marks: Marks;
   outputs: TaskOutputs;
   /** Flags of the sidecars that depend on the packet filter. */

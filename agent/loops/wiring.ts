@@ -40,6 +40,7 @@ import { Observer } from './observe.ts';
 import { SavedState } from '#agent/store/saved-state.ts';
 import { SnapshotMaker } from './snapshot.ts';
 import { OutageTimer } from '#agent/store/store-outage.ts';
+import { PostStarts } from '#agent/apps/post-starts.ts';
 import { Drains } from '#agent/apps/drains.ts';
 
 /** Marks a pass that is due only for the node's heartbeat. */
@@ -178,6 +179,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     identity: new NodeIdentity({ config, files, clock, log, bundle }),
     mesh: new MeshStore({ files: interfaces.sidecarUser?.shared(files) ?? files, stateFiles: files, paths, bundle, clock, clusterId }),
     hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
+    postStarts: new PostStarts({ ...common, path: paths.postStarts, onChange: mark }),
     outputs: new TaskOutputs({ ...common, onKept: mark }),
     cleaner: new ImageCleaner({ interfaces, settings: config.images, path: paths.images, onFound: () => mark('images') }),
     disks: new DiskWatch({ ...interfaces, onChange: () => mark('disks') }),

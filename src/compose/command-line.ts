@@ -36,7 +36,8 @@ export function splitWords(text: string): Words {
   return { words, isOpen: quote !== '' };
 }
 
-function wordsOf(part: Part, key: string, { report }: Scope): string[] {
+/** Returns the words of a command, which is a list or a text. Refuses a text with an open quote. */
+export function wordsOf(part: Part, key: string, { report }: Scope): string[] {
   if (isList(part)) return part.value.map(textOf);
   const { isOpen, words } = splitWords(textOf(part));
   if (isOpen) report('refused', part, key, 'a quote has no end');

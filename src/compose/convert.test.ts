@@ -92,6 +92,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
       ],
     },
   ],
+  ['post_start: []', {}],
   ['shm_size: 64m', { shm_bytes: 67_108_864 }],
   ['shm_size: 1048576', { shm_bytes: 1_048_576 }],
   [

@@ -128,7 +128,7 @@ function secretVariablesIn(part: Part | undefined): [name: string, at: Part][] {
 
 /** Warns of passwords in keys that stay readable in the record. */
 export function reportReadable({ keys, report }: Scope): void {
-  for (const key of ['entrypoint', 'command', 'healthcheck', 'labels', 'deploy'])
+  for (const key of ['entrypoint', 'command', 'healthcheck', 'post_start', 'labels', 'deploy'])
     for (const [name, at] of secretVariablesIn(keys.get(key))) {
       const instead = key === 'labels' || key === 'deploy' ? '' : `. To avoid that, set it in environment, and let a shell read $$${name}`;
       report('note', at, key, `every reader of the store sees the value of ${name}${instead}`);

@@ -19,7 +19,6 @@ export const unsupported: ReadonlyMap<string, readonly [effect: Effect, why: str
     models: ['refused', 'there is no model runner'],
     oom_kill_disable: ['ignored', engine],
     oom_score_adj: ['ignored', engine],
-    post_start: ['refused', 'nothing runs after the start; call it in the command'],
     pre_stop: ['ignored', 'the app gets its stop signal at once'],
     provider: ['refused', 'there are no providers'],
     pull_refresh_after: ['ignored', 'photoncloud-ctl rollout restart resolves a tag again'],

@@ -262,7 +262,7 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
     ...(container.stdin_open && { OpenStdin: true }),
     ...(container.attached && { OpenStdin: true, StdinOnce: true }),
     Labels: { ...container.labels, ...labels, ...orderLabelsOf(spec) },
-    Env: envOf({ ...spec.env, ...secretEnv }, container),
+    Env: envOf({ ...spec.env, ...secretEnv, ...spec.hookEnv }, container),
     // Without a signal, the engine uses that of the image.
     ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),
     ...(healthcheck && { Healthcheck: healthcheck }),

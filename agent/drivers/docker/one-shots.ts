@@ -4,6 +4,8 @@ import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
 import { outputStreams } from '#api/debug-protocol.ts';
+import { networkFiles } from '#model/apps/joins.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BesideResult } from '#plan/core/unit.ts';
 import type { UnitSpec } from '#platform/ports.ts';
@@ -24,6 +26,14 @@ export interface OneShotOptions {
 }
 
 const keptErrorBytes = 8192;
+
+/** Lists the paths that a container has changed, without those that the engine has created for it. */
+async function changedIn(container: Docker.Container): Promise<string[]> {
+  const { Config: config, Mounts: mounts } = await container.inspect();
+  const changes = ((await container.changes()) as { Path: string }[] | null) ?? [];
+  const own = [config.WorkingDir || '/', ...networkFiles, ...mounts.map(({ Destination: target }) => target)].map(normalizePath);
+  return changes.map(({ Path: path }) => path).filter((path) => !own.some((one) => isWithin(one, path)));
+}
 
 export class DockerOneShots implements OneShots {
   readonly #options: OneShotOptions;
@@ -60,7 +70,7 @@ export class DockerOneShots implements OneShots {
     this.#beside.add(spec.order);
     try {
       const { code, errors } = await this.run(spec, { output }, signal, async (container) => {
-        changed = ((await container.changes()) as { Path: string }[] | null)?.map(({ Path }) => Path) ?? [];
+        changed = await changedIn(container);
       });
       return { exitCode: code, output: errors.trim() || printed.toString(), changed };
     } finally {

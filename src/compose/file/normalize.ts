@@ -49,6 +49,14 @@ const build: Form = (part) =>
     part.value instanceof Map ? [...fieldsOf(part)].map(([key, one]) => [key, buildForms.get(key)?.(one) ?? one]) : [['context', part]],
   );
 
+const hooks: Form = (part) => {
+  const withPairs = (hook: Part): Part => {
+    const environment = fieldsOf(hook).get('environment');
+    return environment ? withFields(hook, [...fieldsOf(hook), ['environment', pairs(/=/)(environment)]]) : hook;
+  };
+  return isList(part) ? { ...part, value: part.value.map(withPairs) } : part;
+};
+
 const forms: ReadonlyMap<string, Form> = new Map(
   Object.entries({
     annotations: pairs(/=/),
@@ -63,6 +71,7 @@ const forms: ReadonlyMap<string, Form> = new Map(
     label_file: listed,
     labels: pairs(/=/),
     networks: named(() => null),
+    post_start: hooks,
     sysctls: pairs(/=/),
     tmpfs: listed,
     volumes: lastByTarget,

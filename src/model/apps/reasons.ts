@@ -110,6 +110,17 @@ export const appReasons = {
     ({ service }) => `the container of ${service} that it had joined has ended`,
     'nothing: the agent starts it again, and it joins the next container',
   ),
+  post_start: row(
+    {},
+    () => 'its app runs, and the commands of post_start have not ended yet',
+    'wait; if it stays, check that each command of post_start ends by itself',
+    'notice',
+  ),
+  post_start_failed: row(
+    { problem: 'text', output: 'text?' },
+    ({ problem, output }) => withOutput(problem, output),
+    ({ service }) => `correct post_start, or run it again in a new container: photoncloud-ctl rollout restart ${service}`,
+  ),
   // Its end.
   pre_stop: row(
     { path: 'text' },

@@ -145,6 +145,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.publish?.length && { publish: publicationsOf(run) }),
     ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),
     stop_timeout_s: run.stop_timeout_s ?? 10,
+    ...(run.post_start?.length && { post_start: run.post_start }),
     ...(run.restart_policy !== undefined && run.restart_policy !== 'always' && { restart_policy: run.restart_policy }),
     sandbox: {
       cap_add: sandbox.cap_add ?? [],

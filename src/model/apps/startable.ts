@@ -88,8 +88,13 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
     if (hard !== undefined && hard !== -1 && (soft === -1 || soft > hard))
       refuse(`$.run.ulimits[${at}].soft`, soft, `must not be above hard (${hard}); found ${soft}`);
   }
-  if (run.privileged && run.sandbox?.strict)
-    refuse('$.run.privileged', true, 'gives all capabilities, and sandbox.strict drops them; leave out one of both');
+  const hook = run.post_start?.findIndex(({ privileged }) => privileged) ?? -1;
+  if ((run.privileged || hook >= 0) && run.sandbox?.strict)
+    refuse(
+      run.privileged ? '$.run.privileged' : `$.run.post_start[${hook}].privileged`,
+      true,
+      'gives all capabilities, and sandbox.strict drops them; leave out one of both',
+    );
   const memory = resources?.memory_bytes;
   if (memory !== undefined && memory < leastMemory)
     refuse('$.resources.memory_bytes', memory, `must be at least ${bytesText(leastMemory)} for a container; found ${bytesText(memory)}`);

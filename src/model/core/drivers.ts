@@ -28,6 +28,7 @@ export const driverFields = [
   'pinned_image',
   'volumes',
   'restart_policy',
+  'post_start',
   'sandbox',
   'working_dir',
   'image_volumes',

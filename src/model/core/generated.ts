@@ -967,6 +967,40 @@ export interface Run {
    */
   stop_timeout_s?: number;
   /**
+   * Commands that run in order after the start of each new container. The instance is ready only after all have succeeded. Each runs in a container beside the app, with its image, environment, mounts, network and processes.
+   *
+   * @maxItems 16
+   *
+   * Items: One command.
+   */
+  post_start?: {
+    /**
+     * A program and its arguments.
+     *
+     * @minItems 1
+     * @maxItems 256
+     */
+    command: string[];
+    /**
+     * User or uid[:gid] to run as. Default: that of the app.
+     */
+    user?: string;
+    /**
+     * Default: that of the app.
+     */
+    working_dir?: string;
+    /**
+     * Further environment variables. Never put secrets here: every reader of the store can see them.
+     */
+    env?: {
+      [k: string]: string;
+    };
+    /**
+     * Gives the command all capabilities and all devices of the machine. Needs a grant.
+     */
+    privileged?: boolean;
+  }[];
+  /**
    * When the agent restarts a container that exits by itself; absent: always. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
    */
   restart_policy?: 'always' | 'on-failure' | 'never';
@@ -4766,6 +4800,40 @@ export interface Run1 {
    * Seconds between the stop signal and SIGKILL.
    */
   stop_timeout_s?: number;
+  /**
+   * Commands that run in order after the start of each new container. The instance is ready only after all have succeeded. Each runs in a container beside the app, with its image, environment, mounts, network and processes.
+   *
+   * @maxItems 16
+   *
+   * Items: One command.
+   */
+  post_start?: {
+    /**
+     * A program and its arguments.
+     *
+     * @minItems 1
+     * @maxItems 256
+     */
+    command: string[];
+    /**
+     * User or uid[:gid] to run as. Default: that of the app.
+     */
+    user?: string;
+    /**
+     * Default: that of the app.
+     */
+    working_dir?: string;
+    /**
+     * Further environment variables. Never put secrets here: every reader of the store can see them.
+     */
+    env?: {
+      [k: string]: string;
+    };
+    /**
+     * Gives the command all capabilities and all devices of the machine. Needs a grant.
+     */
+    privileged?: boolean;
+  }[];
   /**
    * When the agent restarts a container that exits by itself; absent: always. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
    */

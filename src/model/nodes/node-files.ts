@@ -20,6 +20,7 @@ export function pathsOf(dataDir: string) {
     desired: `${dataDir}/state/desired.json`,
     outage: `${dataDir}/state/outage.json`,
     hooks: `${dataDir}/state/hooks.json`,
+    postStarts: `${dataDir}/state/post-starts.json`,
     images: `${dataDir}/state/images.json`,
     users: `${dataDir}/state/users.json`,
     namesPorts: `${dataDir}/state/names-ports.json`,

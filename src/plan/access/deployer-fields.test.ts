@@ -19,7 +19,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     access: `run.driver run.user run.env_file run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases
       run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes
-      run.device_cgroup_rules run.volumes.relabel run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
+      run.device_cgroup_rules run.volumes.relabel run.post_start.privileged run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.digest run.pinned_image run.args run.env run.unset_env run.volumes.target run.volumes.local run.stop_signal
@@ -33,6 +33,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
       run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.internal run.shm_bytes run.ulimits.name
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target
+      run.post_start.command run.post_start.user run.post_start.working_dir run.post_start.env
       run.sandbox.cap_drop backup.dump backup.load backup.before backup.after`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
     harmless: `name mtls_required metadata mode replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
@@ -100,6 +101,8 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
   // With as many drivers as protocols, containers would get only one protocol.
   if (path === 'run.driver') return (variant + step) % 2 === 0 ? 'docker' : 'process';
   if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
+  // `run.privileged` would hide it.
+  if (path === 'run.post_start.privileged') return step === 1;
   if (schema.type === 'boolean') return (variant + step) % 2 === 0;
   if (path === 'run.image' && variant % 2 === 0) return `localhost:${1 + step}/app`;
   // Its ports on loopback would hide those of `run.publish`.

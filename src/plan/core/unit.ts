@@ -77,7 +77,7 @@ export interface BesideResult {
   exitCode: number;
   /** The end of its output. */
   output: string;
-  /** The paths outside of its mounts that differ from its image, with the directories above them. */
+  /** The paths that differ from its image, with the directories above them. Its mounts and its working directory do not count. */
   changed: string[];
 }
 
@@ -146,6 +146,8 @@ export interface UnitSpec {
   /** An existing unit of systemd, in place of a command. */
   unit?: string;
   env: Record<string, string>;
+  /** Variables of a hook. They have precedence even over those of secrets. */
+  hookEnv?: Record<string, string>;
   envFile?: string;
   secrets?: UnitSecrets;
   user?: string;

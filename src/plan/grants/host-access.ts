@@ -42,7 +42,7 @@ export function hostAccessOf(run: Run): string[] {
     ...(abilitiesOf(run).isContainer ? [] : [run.unit === undefined ? driverOfRun(run) : `unit:${run.unit}`]),
     ...(registryPort === undefined ? [] : [`loopback:${registryPort}`]),
     ...machinePortsOf(run).flatMap(portAccessOf),
-    ...(privileged ? ['privileged'] : []),
+    ...(privileged || run.post_start?.some((hook) => hook.privileged) ? ['privileged'] : []),
     ...(network === 'host' ? ['network'] : []),
     ...(pid === 'host' ? ['pid'] : []),
     ...(run.ipc === 'host' ? ['ipc'] : []),

@@ -43,6 +43,7 @@ import { type AddressView, movedAddress } from '#plan/nodes/lost-address.ts';
 import { hookProblem } from '#plan/apps/health/pre-stop.ts';
 import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/ready-without-port.ts';
 import { identityKey, identityProblem } from '#plan/certificates/node-certificate.ts';
+import { postStartWait } from './post-start.ts';
 import { endFacts, neverBegan, taskVerdict, type Verdict } from './task.ts';
 import { needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { appEndpoint } from '#plan/network/addresses/container-addresses.ts';
@@ -170,6 +171,8 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
   if (taken !== undefined) return notReady(record, whyUnserved);
   const down = needsMesh(snapshot, work.assignment) ? whySidecarDown(snapshot, work.assignment.service) : undefined;
   if (down) return notReady(record, reasonFields(down));
+  const hook = postStartWait(snapshot, work);
+  if (hook) return hook.code === 'post_start' ? notReady(record, reasonFields(hook)) : unhealthy(hook);
   const isProbed = health.type === 'command' || (app !== undefined && listens(work.assignment));
   // An image may have a check of its own, also if the app has no port.
   if (health.type !== 'none' && (isProbed || probe) && mainPortDueInMs(work, snapshot.nowMs) !== 0) {

@@ -63,8 +63,11 @@ function hasReady(context: PlanContext, name: string): boolean {
 /** Checks whether an app of a service has started, even if it has exited since. A registered app has started if it is ready. */
 function hasStarted(context: PlanContext, name: string): boolean {
   const { instances, jobRuns } = context.snapshot.tables;
-  for (const { record } of instances.get(name)?.values() ?? [])
+  for (const { record } of instances.get(name)?.values() ?? []) {
+    // As with Docker Compose, `post_start` is part of the start.
+    if (record.reason_code === 'post_start' || record.reason_code === 'post_start_failed') continue;
     if (record.started && desiredOf(record) === 'running' && !isAbsent(context.nodes.get(record.node_id))) return true;
+  }
   const { tasks = [] } = lastRun([...(jobRuns.get(name)?.values() ?? [])].map(({ record }) => record)) ?? {};
   return tasks.some(({ exit_code: code }) => code !== undefined) || hasReady(context, name);
 }

@@ -68,6 +68,14 @@ export interface HookCall {
   problem?: string;
 }
 
+/** How `run.post_start` of a unit has ended. */
+export interface PostStartResult {
+  /** The id of the unit. */
+  unit: string;
+  /** Absent if all commands have succeeded. `run`: of the unit; they run again in its next one. */
+  failure?: { run: string; problem: string; output?: string };
+}
+
 /** The HTTP request of `pre_stop`. */
 export interface HookTarget {
   addr: string;
@@ -376,6 +384,8 @@ export interface NodeSnapshot {
   outputs: ReadonlySet<string>;
   /** `pre_stop` calls, by instance. */
   hooks: ReadonlyMap<string, HookCall>;
+  /** By instance. */
+  postStarts?: ReadonlyMap<string, PostStartResult>;
   /** The node's own certificate; absent if no controller is configured. */
   identity?: IdentityView;
   trust?: TrustView;

@@ -42,6 +42,8 @@ const compose = `services:
     tmpfs: ['/own:uid=1000,mode=700,noatime']
     extra_hosts: ['outside:192.0.2.7']
     depends_on: { db: { condition: service_healthy } }
+    healthcheck: { test: [CMD, wget, -qO-, 'http://127.0.0.1:8080/healthz'], interval: 1h }
+    post_start: [{ command: [sh, -c, 'wget -qO- http://db:8080/healthz && grep -q httpd /proc/1/cmdline'], user: '0' }]
   db:
     image: ${busyboxImage}
     volumes: ['data:/www']
@@ -145,9 +147,13 @@ test('a container opens no vsock and creates no user namespace, also with a gran
   const program = join(one.dir, 'sockets');
   execFileSync('musl-gcc', ['-static', '-o', program, join(import.meta.dirname, 'attacks/sockets.c')]);
   await copyTo(one, program, '/root/sockets');
-  const run = { image: busyboxImage, sandbox: { cap_add: ['NET_ADMIN'] } };
+  const run = { image: busyboxImage, sandbox: { cap_add: ['NET_ADMIN'] }, device_cgroup_rules: ['c 10:* rwm'] };
   await admin.apply([serviceOf('granted', {}, run)], '--allow-host-access');
   await readyInstances(admin, 'granted', 1);
+  assert.deepEqual(
+    await Promise.all(['granted', 'web'].map((service) => inside(service, 'mknod /dev/own c 10 229 && true >/dev/own && echo open'))),
+    ['open', ''],
+  );
   for (const service of ['web', 'granted']) {
     await one.must(`chmod +x /root/sockets; podman cp /root/sockets ${idOf(service)}:/tmp/`);
     const opened = await inside(service, '/tmp/sockets');

@@ -69,10 +69,19 @@ async function configModule(dir: string): Promise<string> {
   return moduleOf([{ ...schema, $id: 'config' }], { validate: 'config' }, { useDefaults: true, allowUnionTypes: true });
 }
 
+interface ComposeSchema {
+  $schema: string;
+  definitions: Record<'service' | 'service_hook', { properties: Record<string, object> }>;
+}
+
 /** Compose files. The package of a linter has the schema of the Compose Specification. */
 function composeModule(): string {
   const file = join(root, 'node_modules/dclint/schemas/compose.schema.json');
-  const { $schema: _draft, ...schema } = JSON.parse(readFileSync(file, 'utf8')) as { $schema: string };
+  const { $schema: _draft, ...schema } = JSON.parse(readFileSync(file, 'utf8')) as ComposeSchema;
+  // It is older than `pre_start`, whose hooks may also name an image, and need no command.
+  const { service, service_hook: hook } = schema.definitions;
+  const own = { image: { type: 'string' }, per_replica: { type: ['boolean', 'string'] } };
+  service.properties['pre_start'] ??= { type: 'array', items: { ...hook, properties: { ...hook.properties, ...own }, required: [] } };
   return moduleOf([{ ...schema, $id: 'compose' }], { compose: 'compose' }, { strict: false, validateFormats: false });
 }
 

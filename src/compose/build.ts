@@ -1,6 +1,6 @@
 // Converts the key `build` to the name of the image, and to the arguments of `docker build`.
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
-import { bytesOf, type Rule, type Scope } from './scope.ts';
+import { bytesOf, type Project, type Rule, type Scope } from './scope.ts';
 
 /** One call of `docker build`. */
 export interface ImageBuild {
@@ -12,7 +12,7 @@ export interface ImageBuild {
 }
 
 /** Returns the image name of a service that is built. A service without `image` gets a name that no registry has. */
-function imageOf(service: string, { project }: Scope): string {
+export function imageOf(service: string, { project }: { project: Pick<Project, 'model' | 'name'> }): string {
   const keys = fieldsOf(fieldsOf(fieldsOf(project.model).get('services')).get(service));
   return textOf(keys.get('image')) || `localhost/${project.name}-${service.toLowerCase()}:latest`;
 }

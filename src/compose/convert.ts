@@ -16,6 +16,7 @@ import { collectFindings, type Finding, type Report, sortFindings } from './file
 import { overlay, type Variables } from './file/interpolate.ts';
 import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, itemsOf, type Part, textOf, withFields } from './file/part.ts';
+import { asHook, ownerOfHook, withPreStartJobs } from './hooks.ts';
 import { type ImageVolumes, withImpliedVolumes } from './implied-volumes.ts';
 import { withJoined } from './joins.ts';
 import { boundDirectoryOf, withConstraints } from './mounts.ts';
@@ -115,10 +116,11 @@ function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeo
   const ownName = own.toLowerCase().replaceAll(/^[^a-z0-9]+|[^a-z0-9_-]/g, '') || 'default';
   const name = input.stack ?? ownName;
   const variables = overlay(new Map([['COMPOSE_PROJECT_NAME', name]]), known);
-  const all = loader.load({ ...application, variables });
+  const loaded = loader.load({ ...application, variables });
   const enabled = new Set([...profiles, ...(known.get('COMPOSE_PROFILES') ?? '').split(',')].filter(Boolean));
+  if (!checkModel(withProfiles(loaded, enabled), report)) return undefined;
+  const all = withPreStartJobs(loaded, name);
   const model = withProfiles(all, enabled);
-  if (!checkModel(model, report)) return undefined;
   const services = fieldsOf(fieldsOf(model).get('services'));
   // A file that could not be read has no services either.
   if (services.size === 0 && !findings.some(({ effect }) => effect === 'refused'))
@@ -195,11 +197,23 @@ function draftsOf(project: Project, { imageVolumes = new Map(), taken }: Compose
     const { record, scope } = draft;
     const whole = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
     const name = project.names.get(scope.service) ?? { record: '', aliases: [] };
-    const own = finish(withExisting(whole, taken?.get(name.record)), name, scope);
+    // A hook has the anonymous volumes that its service has taken from Docker Compose.
+    const ofOwner = taken?.get(ownerRecordOf(scope) ?? '');
+    const own = finish(withExisting(withExisting(whole, taken?.get(name.record)), ofOwner), name, scope);
     return { ...draft, record: backup && own.kind !== 'job' ? { ...own, backup: { ...backup, ...own.backup } } : own };
   });
   const records = finished.map(({ record }) => record);
-  return finished.map((draft) => ({ ...draft, record: withJoined(draft.record, records) }));
+  return finished.map((draft) => {
+    const [record, owner] = [withJoined(draft.record, records), ownerRecordOf(draft.scope)];
+    if (owner === undefined) return { ...draft, record };
+    const group = finished.flatMap((one) => (one.record.name === owner || ownerRecordOf(one.scope) === owner ? one.record : []));
+    return { ...draft, record: asHook(record, owner, group) };
+  });
+}
+
+/** Returns the record of the service whose `pre_start` has this job. */
+function ownerRecordOf({ keys, project }: Scope): string | undefined {
+  return project.names.get(ownerOfHook(keys) ?? '')?.record;
 }
 
 /** Returns the backup settings at the top of the file (`x-photoncloud.backup`), which apply to each service. */

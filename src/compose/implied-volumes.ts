@@ -6,6 +6,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { secretPathOf } from '#model/secrets/secrets.ts';
 import { unmountedPaths } from '#model/volumes/slot-volumes.ts';
 import { itemsOf, textOf } from './file/part.ts';
+import { ownerOfHook } from './hooks.ts';
 import { slotVolume, volumePrefix } from './mounts.ts';
 import type { Piece, Scope } from './scope.ts';
 
@@ -49,7 +50,9 @@ export function withImpliedVolumes(
     }
     if (!imageOf(other.record).paths && askers.length === 0) {
       const why = `the image of ${name} could not be read; pull or build it on this machine, or name the volumes in both services`;
-      scope.report('refused', item, 'volumes_from', why);
+      // Most images declare no volume that their hooks need.
+      if (ownerOfHook(scope.keys) === undefined) scope.report('refused', item, 'volumes_from', why);
+      else scope.report('note', item, 'its mounts', `the image of ${name} could not be read, so it gets only those that the file has`);
     }
     const theirs = withImpliedVolumes(other, all, declared, [...askers, scope.service]);
     // All slots share the volume of the other service's first slot, and only that service labels its paths.

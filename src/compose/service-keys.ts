@@ -8,7 +8,7 @@ import { cpus, deploy, gpus, memory, pids, platform, replicas } from './deploy.t
 import { parseEnvFile } from './file/env-file.ts';
 import { type Fields, fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { healthcheck } from './health.ts';
-import { postStart } from './hooks.ts';
+import { postStart, preStart } from './hooks.ts';
 import { networkMode, pid } from './joins.ts';
 import { dependsOn, links, restart } from './lifecycle.ts';
 import { tmpfs, volumes } from './mounts.ts';
@@ -142,6 +142,7 @@ const rules: ReadonlyMap<string, Rule> = new Map(
     configs,
     secrets,
     healthcheck,
+    pre_start: preStart,
     post_start: postStart,
     depends_on: dependsOn,
     links,

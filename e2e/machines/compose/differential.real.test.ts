@@ -19,6 +19,7 @@ const differences: Readonly<Record<string, RegExp>> = {
   environment: /: variable NVIDIA_VISIBLE_DEVICES$/,
   '`/etc/resolv.conf`': /: mount \/etc\/resolv.conf$/,
   '`/tmp`': /^hardened: mount \/tmp$/,
+  '`post_start`': /^prepared: file of a hook$/,
   swap: /^deployed: swap$/,
   '`secrets` and `configs` without a `file`': /^variables: mount \/(text|variable|run\/secrets\/\w+)$/,
 };
@@ -215,6 +216,18 @@ test('a container in the namespaces of another service sees and answers the same
       facts.get(name),
     ),
     ['tcp 8112', 'tcp 7001', '/bin/sh /bin/probe 2', 'named'],
+  );
+});
+
+test('hooks run in the same order and see the same, and those before an update run after the old container has stopped', async () => {
+  const facts = await compare('hooks', async (runner) => {
+    for (const version of [1, 1, 2]) await inProject(runner, 'hooks', runner.up('hooks'), version);
+    const lines = `docker exec $id sh -c 'grep -n . /data/hooks | sed s/:/=/; echo file of a hook=$(ls /tmp/hook); echo end='`;
+    return factsOf(runner, 'hooks', lines);
+  });
+  assert.deepEqual(
+    [1, 4, 6].map((line) => facts.get(`prepared: ${line}`)),
+    ['plain 1 service 0 / tcp 7000', 'root 1 hook 0 /bin tcp 7000', 'plain 2 service 0 / TERM tcp 7000'],
   );
 });
 

@@ -2,6 +2,9 @@
 # The program of the probe image: prints what the container sees as NAME=VALUE lines, serves the ports in TCP and UDP, and waits for a signal.
 # It describes the paths in SEE, and leaves a mark in each directory of KEEP, which a later container prints.
 
+# The command of a hook.
+[ "$1" != sh ] || exec "$@"
+
 fact() { printf '%s=%s\n' "$1" "$(echo $2)"; }
 status() { sed -n "s/^$1:\s*//p" /proc/$$/status; }
 first() { cat "$@" 2>/dev/null | head -n 1; }

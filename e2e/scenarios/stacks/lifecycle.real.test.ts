@@ -46,6 +46,31 @@ test('a stack is ready if a check calls the service that depends on it, and a se
   assert.deepEqual([setup?.state, setup?.restarts], ['completed', undefined]);
 });
 
+const sh = (script: string): { command: string[] } => ({ command: ['/busybox', 'sh', '-ec', script] });
+
+test('pre_start runs while the service is stopped, and post_start before its dependents start', async () => {
+  const serves = 'echo start >>/data/log; trap "echo stop >>/data/log; exit" TERM; /busybox httpd -f -p 8080 -h /data & wait';
+  const web = { ...server, ...sh(serves), volumes: ['/data'], pre_start: [sh('echo pre $$VERSION >>/data/log')] };
+  const waits = 'until /busybox wget -qO- http://127.0.0.1:8080/log; do /busybox sleep 0.1; done';
+  for (const VERSION of [1, 2]) {
+    const deployed = await deploy('hooks', {
+      web: { ...web, environment: { VERSION }, post_start: [sh(`${waits}; /busybox sleep 2; echo post $$VERSION >>/data/log`)] },
+      reader: { image: benchImage, ...sh('/busybox grep "post 1" /data/log'), volumes_from: ['web'], depends_on: ['web'], restart: 'no' },
+    });
+    assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
+  }
+  const read = await scene.cluster.ctl(['run', 'hooks-reader', '--', '/busybox', 'cat', '/data/log']);
+  assert.equal(read.stdout, 'pre 1\nstart\npost 1\nstop\npre 2\nstart\npost 2\n', read.stderr);
+});
+
+test('a failed hook ends the wait with its output', async () => {
+  for (const key of ['pre_start', 'post_start']) {
+    const deployed = await deploy(key.replace('_', '-'), { web: { ...server, [key]: [sh('echo no such table; exit 3')] } });
+    assert.equal(deployed.code, 1, deployed.stdout + deployed.stderr);
+    assert.match(deployed.stdout + deployed.stderr, /exited with code 3.*no such table/s);
+  }
+});
+
 test('a global service runs on each node, and leaves a drained one', async () => {
   const { cluster } = scene;
   const deployed = await deploy('all', { agent: { ...server, stop_grace_period: '0s', deploy: { mode: 'global' } } });

@@ -72,6 +72,7 @@ const forms: ReadonlyMap<string, Form> = new Map(
     labels: pairs(/=/),
     networks: named(() => null),
     post_start: hooks,
+    pre_start: hooks,
     sysctls: pairs(/=/),
     tmpfs: listed,
     volumes: lastByTarget,

@@ -6051,6 +6051,10 @@ export interface Service {
      * Number of ended runs to keep, each with up to 64 KiB of output per task.
      */
     keep?: number;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    stops?: string;
   };
   /**
    * When runs of a job start automatically; kind job only.

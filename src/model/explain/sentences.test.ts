@@ -20,6 +20,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'agent/drivers/docker/api/errors.ts': 'errors of the Docker Engine',
   'agent/drivers/docker/mounts.ts': 'errors of the Docker Engine',
   'agent/grants/host-paths.ts': 'removes the path from an error of Node.js',
+  'agent/grants/relabel.ts': 'errors of chcon',
   'controller/nodes/join.ts': 'a code, not a sentence',
   'mesh-agent/http2/request.ts': 'encodes a header',
   'mesh-agent/io/call-failure.ts': 'removes line breaks',

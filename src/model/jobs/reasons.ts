@@ -4,6 +4,12 @@ import { fact, row } from '#model/core/reason-row.ts';
 export const jobReasons = {
   // What a run or one of its tasks waits for.
   job_waits: row({ problem: 'text', task: 'number?' }, ({ problem }) => problem, 'see what it waits for'),
+  held_for_job: row(
+    { job: 'text' },
+    ({ job }) => `it is stopped while the job ${job} runs`,
+    (_, { job }) => `nothing: it starts again after the run. To see the run: photoncloud-ctl why service/${job}`,
+    'notice',
+  ),
   job_timer: row({ problem: 'text' }, ({ problem }) => problem, 'nothing: it continues by itself'),
   output_pending: row(
     {},

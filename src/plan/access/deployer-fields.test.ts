@@ -44,7 +44,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port routes.tls routes.tls_secret upstreams.service
       upstreams.port upstreams.bind traffic.timeout_ms traffic.try_timeout_ms traffic.retries traffic.max_requests traffic.queue_ms
       traffic.prefer_local traffic.peer_id disconnect.replace_after_s disconnect.stop_after_s recover.max_age_s
-      job.parallelism job.retries job.deadline_s
+      job.parallelism job.retries job.deadline_s job.stops
       job.keep schedule.cron schedule.time_zone schedule.concurrency schedule.paused schedule.start_within_s
       routes.redirect.to routes.redirect.keep_path routes.redirect.permanent routes.strip_prefix routes.request_headers
       routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow
@@ -100,6 +100,8 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
   const step = path === changed ? 1 : 0;
   // With as many drivers as protocols, containers would get only one protocol.
   if (path === 'run.driver') return (variant + step) % 2 === 0 ? 'docker' : 'process';
+  // Both of its values need the same access.
+  if (path === 'run.volumes.relabel') return step === 0 ? undefined : 'shared';
   if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
   // `run.privileged` would hide it.
   if (path === 'run.post_start.privileged') return step === 1;

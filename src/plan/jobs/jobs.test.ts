@@ -627,3 +627,38 @@ test('the id of a run fits a long name, and distinguishes the hours that a clock
   assert.ok(long.length <= 63 && long.endsWith('-20261025-0030'));
   assert.notEqual(long, scheduledRunId('a'.repeat(63), Date.UTC(2026, 9, 25, 1, 30)));
 });
+
+const stopped: Service = { name: 'web', ports: { http: 80 }, protocol: 'http', replicas: 2, run: { image: 'web:1' } };
+
+test('with job.stops, no instance of that service exists beside a task, and the service starts again after the run', () => {
+  const cluster = clusterWith(jobOf({ job: { stops: 'web' } }));
+  cluster.put('service', stopped);
+  cluster.settle();
+  const count = (service: string): number => cluster.instances(service).filter(({ state }) => state !== 'gone').length;
+  assert.equal(count('web'), 2);
+  ask(cluster);
+  for (let plans = 0; plans < 5; plans++) {
+    step(cluster);
+    assert.deepEqual([count('web'), count('report')], [2, 0], 'its agents have not stopped it yet');
+  }
+  assert.deepEqual(
+    cluster.instances('web').map(({ desired }) => desired),
+    ['draining', 'draining'],
+  );
+  assert.equal(untilEnded(cluster).state, 'succeeded');
+  cluster.settle();
+  assert.equal(cluster.instances('web').filter(({ state }) => state === 'ready').length, 2);
+});
+
+test('a run that still waits for another service stops nothing, and no job stops a service of another stack', () => {
+  for (const more of [{ after: ['missing'] }, { name: 'report', stack: 'other' }]) {
+    const cluster = clusterWith(jobOf({ job: { stops: 'web' } }));
+    cluster.put('service', stopped);
+    cluster.settle();
+    const before = cluster.instances('web');
+    cluster.put('service', jobOf({ job: { stops: 'web' }, ...more }));
+    ask(cluster);
+    cluster.settle();
+    assert.deepEqual(cluster.instances('web'), before);
+  }
+});

@@ -3,7 +3,7 @@
 import { resolveRun } from '#model/apps/run.ts';
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Assignment, Run, Service, ServiceInstance } from '#model/core/generated.ts';
-import { explain, reasonFields, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
+import { type Explained, explain, reasonFields, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { replace } from '#plan/core/cluster/context.ts';
 import { isUnfit } from '#plan/nodes/unfit.ts';
@@ -11,7 +11,7 @@ import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { placementRequestOf } from '#plan/placement/request.ts';
 import { type Placement, Placer } from '#plan/placement/placer.ts';
 import { type Home, joinedHomeOf } from '#plan/placement/joins.ts';
-import { holdOn } from '#plan/volumes/holds.ts';
+import { holdOn, serviceStoppedBy } from '#plan/volumes/holds.ts';
 import { sharedHomeOf, whyNoNodeForData } from '#plan/volumes/placement.ts';
 import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
 import { type InstanceSpec, revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
@@ -34,7 +34,7 @@ export function startTasks(step: Step): void {
   if (due.length === 0) return;
   const from = specOfRun(step);
   // A deployer can write the revision of a run too.
-  const wait = step.pass.ungranted ?? (from && startWait(context, from)) ?? dependencyWait(context, service);
+  const wait = step.pass.ungranted ?? (from && startWait(context, from)) ?? dependencyWait(context, service) ?? stopWait(step);
   if (wait) step.waits.push(wait);
   else if (from) due.every((task) => startTask(step, task, from));
   else if (context.snapshot.tables.invalid.has(context.key('revision', service.name, revision)))
@@ -48,6 +48,17 @@ export function startTasks(step: Step): void {
       Object.assign(task, { state: 'failed', ...reasonFields(reasonOf('revision_lost', { revision })) });
       delete task.retry_at;
     }
+}
+
+/** Returns why the tasks wait for the service of `job.stops`. Until the store has the revision of the run, an instance of it may start. */
+function stopWait({ entry, pass: { context, service } }: Step): Explained | undefined {
+  const { tables } = context.snapshot;
+  const stopped = serviceStoppedBy(tables, service);
+  if (stopped === undefined) return undefined;
+  const mayRun = [...(tables.instances.get(stopped)?.values() ?? [])].some(({ record }) => record.state !== 'gone');
+  return mayRun || entry.record.revision === undefined
+    ? explain('job_waits', { problem: `waits until ${stopped} has stopped` })
+    : undefined;
 }
 
 function waitToRetry(step: Step, task: Task): void {

@@ -1,8 +1,8 @@
-// Holds: slots that stay stopped while an agent works on their data. Pure.
+// Holds: slots that stay stopped while an agent or a job works on their data. Pure.
 // Guarantees: a hold follows from records alone, so a new controller has the same ones. It also covers instances that begin to use the data
 // later. Tasks of jobs are never stopped; new ones wait. After a hold, a slot starts where its data is.
 import { runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
-import type { Backup, Move } from '#model/core/generated.ts';
+import type { Backup, Move, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -21,6 +21,8 @@ export interface DataUsers {
 export interface Hold extends DataUsers {
   /** Shown in the status of each held slot. */
   reason: Explained;
+  /** It also holds all slots of this service. */
+  service?: string;
   /** Services keep running. */
   isForTasks?: true;
   /** It also holds all that mounts exactly this path on the node, even as a network file system. */
@@ -36,7 +38,7 @@ interface User {
   job?: unknown;
 }
 
-/** Returns all holds of a cluster: those of moves, restores, backups and a new machine. */
+/** Returns all holds of a cluster: those of moves, restores, backups, jobs and a new machine. */
 export function holdsOf(tables: ClusterTables): Hold[] {
   const moves = [...tables.moves.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   const backups = [...tables.backups.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.running?.held_at));
@@ -45,7 +47,24 @@ export function holdsOf(tables: ClusterTables): Hold[] {
     ...moves.flatMap(({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? []),
     ...ofBackups,
     ...holdsOfNewMachine(tables),
+    ...[...tables.jobRuns.keys()].sort().flatMap((job) => holdOfJob(tables, job) ?? []),
   ];
+}
+
+/** Returns the service of `job.stops`. A job can stop no other job, and nothing of another stack. */
+export function serviceStoppedBy({ services }: ClusterTables, { job, kind, stack }: Service): string | undefined {
+  const target = kind === 'job' && job?.stops !== undefined ? services.get(job.stops)?.record : undefined;
+  return target?.run && target.kind !== 'job' && target.stack === stack ? target.name : undefined;
+}
+
+/** Returns the hold of a job with `job.stops`. A run gets its revision when nothing else delays it, so a waiting one stops nothing. */
+function holdOfJob(tables: ClusterTables, name: string): Hold | undefined {
+  const job = tables.services.get(name)?.record;
+  const service = job && serviceStoppedBy(tables, job);
+  if (service === undefined) return undefined;
+  const runs = [...(tables.jobRuns.get(name)?.values() ?? [])].map(({ record }) => record);
+  const isActive = runs.some(({ revision, state = 'pending' }) => revision !== undefined && ['pending', 'running'].includes(state));
+  return isActive ? { service, slots: [], node: undefined, volumes: [], reason: explain('held_for_job', { job: name }) } : undefined;
 }
 
 /** Returns the holds that keep apps from starting empty on the machine that has restored the cluster. */
@@ -105,7 +124,7 @@ function isAmong({ node, slots, volumes }: DataUsers, { job, node_id: nodeId, ru
 /** Returns the hold that keeps an instance from running, if any. */
 export function holdOn({ holds }: { holds: readonly Hold[] }, user: User): Hold | undefined {
   const mounts = ({ node, path }: Hold): boolean => user.node_id === node && !!user.run?.volumes?.some(({ source }) => source === path);
-  return holds.find((hold) => (!hold.isForTasks || user.job) && (isAmong(hold, user) || mounts(hold)));
+  return holds.find((hold) => (!hold.isForTasks || user.job) && (hold.service === user.service || isAmong(hold, user) || mounts(hold)));
 }
 
 export function hasHeldInstance(context: { holds: readonly Hold[]; snapshot: ClusterSnapshot }, service: string): boolean {

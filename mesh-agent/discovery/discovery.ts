@@ -50,6 +50,8 @@ export interface Target {
   traffic: TargetSpec['traffic'];
   /** Ready instances; if there are none, those on nodes that are lost or reboot, and those that answer too slowly. */
   endpoints: Endpoint[];
+  /** The address of the container of each slot that has an instance, ready or not; undefined while it has none. */
+  containers: ReadonlyMap<number, string | undefined>;
   /** By node id; undefined in a cluster without sites. */
   sites: ReadonlyMap<string, string> | undefined;
   /** The revision of the canaries, if it has sites. */
@@ -435,6 +437,7 @@ function describeTarget(records: Records, key: string): Target {
     stack: found?.stack,
     traffic: found?.traffic,
     endpoints: endpointsOf(callable),
+    containers: containersOf(instances),
     sites: record?.sites && new Map(Object.entries(record.sites)),
     canary: record?.canary,
     isStarting: callable.some(({ state }) => state === 'starting'),
@@ -446,6 +449,14 @@ function describeTarget(records: Records, key: string): Target {
     { ...target, protocol, endpoints: endpointsOf(callable, port), extra: new Map() },
   ]);
   return { ...target, extra: new Map(extra) };
+}
+
+/** Returns the address of each slot's container. During an update, it is that of the previous one until its successor is ready. */
+function containersOf(instances: readonly ServiceInstance[]): Target['containers'] {
+  const rank = ({ container_address: address, desired = 'running', state }: ServiceInstance): number =>
+    address === undefined ? 0 : 1 + (desired === 'running' ? 2 : 0) + (state === 'ready' ? 1 : 0);
+  const living = instances.filter(({ state }) => state !== 'gone' && state !== 'completed').sort((a, b) => rank(a) - rank(b));
+  return new Map(living.map(({ container_address: address, slot = 0 }) => [slot, address]));
 }
 
 /** Returns the target at one port. A port that the service does not have leads to its main one, or nowhere. */

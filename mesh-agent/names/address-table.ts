@@ -9,6 +9,7 @@ import type { ServiceAddress } from '#model/core/generated.ts';
 import { isInServiceRange, type ServiceRange } from '#model/network/service-range.ts';
 import type { Discovery } from '#mesh-agent/discovery/discovery.ts';
 import type { Records } from '#mesh-agent/discovery/record-watch.ts';
+import { type ComposeName, ComposeNames, shortNamesOf } from './compose-names.ts';
 
 export interface AddressTableOptions {
   discovery: Discovery;
@@ -39,6 +40,7 @@ export class AddressTable {
   #udpPorts = new Map<string, ServiceAddress[]>();
   /** Filled on demand: a sidecar serves few of all stacks. */
   readonly #stacks = new Map<string, StackNames>();
+  #composeNames: ComposeNames | undefined;
 
   constructor(options: AddressTableOptions) {
     this.clusterId = options.clusterId;
@@ -66,6 +68,12 @@ export class AddressTable {
     const names = this.#stacks.get(stack) ?? stackNames(stack, this.#inUse);
     this.#stacks.set(stack, names);
     return names;
+  }
+
+  /** Returns what a name of Docker Compose means to a calling service; undefined for any other name. */
+  composeName(host: string, caller: string): ComposeName | undefined {
+    this.#composeNames ??= new ComposeNames(this.#inUse);
+    return this.#composeNames.find(host, caller);
   }
 
   /** Returns the UDP ports that a service can call, by their address: those of its stack, then those of stacks on a common network. */
@@ -131,26 +139,27 @@ export class AddressTable {
     this.#inUse = inUse.sort((a, b) => (a.service < b.service ? -1 : 1));
     this.#udpPorts = Map.groupBy(udpPorts, ({ service }) => service);
     this.#stacks.clear();
+    this.#composeNames = undefined;
     for (const check of this.#waiting) check();
   }
 }
 
 /**
  * Returns the names of a stack. A short name wins over an alias, and of equal aliases the first service's. The names of other stacks on a
- * common network come last: they hide no service of the cluster, and no name with a dot, for which a stack would need a grant.
+ * common network come last: they hide no service of the cluster, no container of the stack, and no name with a dot, for which a stack
+ * would need a grant.
  */
 function stackNames(stack: string, addresses: readonly ServiceAddress[]): StackNames {
   const names = new Map<string, string>();
   const add = (services: readonly ServiceAddress[], isAllowed: (name: string) => boolean): void => {
-    const short = services.map(({ service, stack: own }) => [service.slice(`${own}-`.length), service] as const);
-    const others = services.flatMap(({ aliases = [], service }) => aliases.map((alias) => [alias, service] as const));
-    for (const [name, service] of [...short, ...others]) if (!names.has(name) && isAllowed(name)) names.set(name, service);
+    for (const [name, service] of shortNamesOf(services)) if (!names.has(name) && isAllowed(name)) names.set(name, service);
   };
   const own = addresses.filter((one) => one.stack === stack);
   add(own, () => true);
   const joined = new Set(own.flatMap(joinedNetworksOf));
   const services = new Set(addresses.map(({ service }) => service));
   const neighbours = addresses.filter((one) => joinedNetworksOf(one).some((network) => joined.has(network)));
-  add(neighbours, (name) => !name.includes('.') && !services.has(name));
+  const ownServices = new Set(own.map(({ service }) => service));
+  add(neighbours, (name) => !name.includes('.') && !services.has(name) && !ownServices.has(name.replace(/-\d+$/, '')));
   return names;
 }

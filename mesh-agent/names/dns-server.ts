@@ -4,13 +4,15 @@
 import type { Socket } from 'node:net';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
+import type { Target } from '#mesh-agent/discovery/discovery.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import type { AddressTable, StackNames } from './address-table.ts';
 import type { Budget } from './caller-limits.ts';
-import { answerTo, firstMessage, framed, maxQueryBytes, parseQuery, type Query, rcodes, refusal } from './dns-message.ts';
+import { mayBePublic } from './compose-names.ts';
+import { answerTo, firstMessage, framed, maxQueryBytes, parseQuery, type Query, rcodeOf, rcodes, refusal } from './dns-message.ts';
 import { Forwarder, type ForwarderOptions } from './forwarder.ts';
-import { answerLocally, type Local } from './zone.ts';
+import { answerComposeName, answerLocally, type Asker, type Local } from './zone.ts';
 
 /** The sender of a query. */
 export interface Client {
@@ -30,10 +32,17 @@ export interface NamesOfCaller {
   current: () => StackNames | undefined;
   /** Resolves when they are loaded, or after `ms`. */
   loaded: (ms: number) => Promise<void>;
+  /** Returns the instances of a service, and waits for them up to `ms`. Absent for the machine itself. */
+  target?: (service: string, ms: number) => Promise<Target | undefined>;
 }
 
 /** What became of a query, for the metrics. */
 type Result = 'service' | 'absent' | 'unknown' | 'forwarded' | 'refused' | 'failed' | 'malformed' | 'over_budget';
+
+interface Answered {
+  result: Result;
+  answer: Buffer;
+}
 
 export interface DnsServerOptions extends ForwarderOptions {
   budget: Budget;
@@ -71,9 +80,8 @@ export class DnsServer {
     const query = parseQuery(packet);
     if (query === undefined) return this.#counted('malformed', undefined);
     if (typeof query === 'number') return this.#counted('malformed', refusal(packet, query));
-    const local = await this.#answerLocally(query, client);
-    if (local) return this.#counted(local.result, local.answer);
-    return client.hasOwnServers ? this.#counted('refused', answerTo(query, rcodes.refused)) : this.#forward(query, client, isLong);
+    const { result, answer } = (await this.#answerLocally(query, client)) ?? (await this.#answerOther(query, client, isLong));
+    return this.#counted(result, answer);
   }
 
   /** Answers the queries of a connection, one after another, until the client ends it or is silent. */
@@ -106,8 +114,8 @@ export class DnsServer {
     }
   }
 
-  async #answerLocally(query: Query, { addresses, caller, container, names }: Client): Promise<Local | undefined> {
-    const asker = container === undefined ? undefined : { service: caller, address: container };
+  async #answerLocally(query: Query, client: Client): Promise<Local | undefined> {
+    const [{ addresses, caller, names }, asker] = [client, askerOf(client)];
     const local = answerLocally(query, addresses, names.current(), asker);
     if (local?.result !== 'unknown') return local;
     // The sidecar has just started, without saved addresses.
@@ -115,16 +123,36 @@ export class DnsServer {
     return answerLocally(query, addresses, names.current(), asker);
   }
 
-  async #forward(query: Query, { caller }: Client, isLong: boolean): Promise<Buffer | undefined> {
-    if (!isLong && query.packet.length > maxForwardedBytes) return this.#counted('malformed', answerTo(query, rcodes.failed));
+  /** Answers a name that no service has. A deployer can name a network `com`, so a name that may be public must not exist outside. */
+  async #answerOther(query: Query, client: Client, isLong: boolean): Promise<Answered> {
+    const outside = mayBePublic(query.name) ? await this.#forward(query, client, isLong) : undefined;
+    if (outside && rcodeOf(outside.answer) !== rcodes.noSuchName) return outside;
+    return (await this.#answerComposeName(query, client)) ?? outside ?? this.#forward(query, client, isLong);
+  }
+
+  async #answerComposeName(query: Query, client: Client): Promise<Local | undefined> {
+    const { addresses, caller, names } = client;
+    const [name, load] = [addresses.composeName(query.name, caller), names.target];
+    if (!name || !load) return undefined;
+    const target = name.slot === undefined ? undefined : await this.#budget.during(caller, 'forwarded', () => load(name.service, loadedMs));
+    return answerComposeName(query, name, { table: addresses, asker: askerOf(client), target });
+  }
+
+  async #forward(query: Query, { caller, hasOwnServers }: Client, isLong: boolean): Promise<Answered> {
+    if (hasOwnServers) return { result: 'refused', answer: answerTo(query, rcodes.refused) };
+    if (!isLong && query.packet.length > maxForwardedBytes) return { result: 'malformed', answer: answerTo(query, rcodes.failed) };
     const answer = await this.#budget.during(caller, 'forwarded', () => this.#forwarder.forward({ ...query, isLong }));
-    return answer ? this.#counted('forwarded', answer) : this.#counted('failed', answerTo(query, rcodes.failed));
+    return answer ? { result: 'forwarded', answer } : { result: 'failed', answer: answerTo(query, rcodes.failed) };
   }
 
   #counted(result: Result, answer: Buffer | undefined): Buffer | undefined {
     this.#metrics.dnsQueries.inc({ result });
     return answer;
   }
+}
+
+function askerOf({ caller, container }: Client): Asker | undefined {
+  return container === undefined ? undefined : { service: caller, address: container };
 }
 
 /** Resolves to false if the connection has closed. */

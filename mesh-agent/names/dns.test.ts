@@ -9,7 +9,7 @@ import fc from '#model/testing/fast-check.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
-import { parseQuery, type Query, rcodeOf, withId } from './dns-message.ts';
+import { parseQuery, type Query, rcodeOf, rcodes, withId } from './dns-message.ts';
 import { Forwarder } from './forwarder.ts';
 import { HostResolvers } from './host-resolvers.ts';
 import { askOverTcp, Client, flood, lookUp, queryFor, type Reply, replyTo, type Server, startResolver, summary } from './testing/dns.ts';
@@ -89,6 +89,61 @@ test('a stack on a common network adds its short names and aliases, but hides no
   await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'caddy')) === 'NOERROR A 127.211.0.40');
   const expected = { gate: '127.211.0.40', postgres: '127.211.0.30', queue: '127.211.0.33', 'a.example': '192.0.2.1', ghost: '192.0.2.1' };
   for (const [name, found] of Object.entries(expected)) assert.equal(await lookUp(dns, inShop, name), `NOERROR A ${found}`, name);
+});
+
+test('the name of the only container of a service leads to its virtual address, or in that container to itself', async () => {
+  await mesh.address('127.211.0.35', 'shop-api', { stack: 'shop', networks: ['proxy', 'com', 'shop_back'], aliases: ['example'] });
+  await mesh.instance('shop-api', 'a', undefined, { slot: 0, container_address: '10.210.0.2' });
+  await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'shop-api-1')) === 'NOERROR A 127.211.0.35');
+  for (const name of ['shop_api_1', 'Shop-API-1', 'shop-shop-api-1']) assert.equal(await ask(name), 'NOERROR A 127.211.0.35', name);
+  assert.equal(await lookUp(dns, inShop, 'shop-web-1'), `NOERROR A ${inShop}`);
+  for (const name of ['shop-api-0', 'shop-api-2', 'db-1']) assert.equal(await lookUp(dns, inShop, name), 'NOERROR A 192.0.2.1', name);
+});
+
+test('with several replicas, each name leads to one container, and in an update to its successor once that is ready', async () => {
+  const second = (address: string) => waitFor(address, async () => (await lookUp(dns, inShop, 'shop-api-2')) === `NOERROR A ${address}`);
+  await mesh.instance('shop-api', 'b', undefined, { slot: 1, container_address: '10.210.0.3', state: 'starting' });
+  await second('10.210.0.3');
+  assert.equal(await lookUp(dns, inShop, 'shop_api_1'), 'NOERROR A 10.210.0.2');
+  await mesh.instance('shop-api', 'b', undefined, { slot: 1, container_address: '10.210.0.3' });
+  await mesh.instance('shop-api', 'c', undefined, { slot: 1, container_address: '10.210.0.4', state: 'starting' });
+  await mesh.instance('shop-api', 'd', undefined, { slot: 2, container_address: '10.210.0.5' });
+  await waitFor('the third replica', async () => (await ask('shop-api-3')) === 'NOERROR A 10.210.0.5');
+  assert.equal(await ask('shop-api-2'), 'NOERROR A 10.210.0.3');
+  await mesh.instance('shop-api', 'c', undefined, { slot: 1, container_address: '10.210.0.4' });
+  await mesh.instance('shop-api', 'b', undefined, { slot: 1, container_address: '10.210.0.3', desired: 'draining' });
+  await second('10.210.0.4');
+});
+
+test('a service with the name of a container hides it, but the alias of another stack does not', async () => {
+  await mesh.address('127.211.0.42', 'edge-thief', { stack: 'edge', networks: ['proxy'], aliases: ['shop-api-1'] });
+  await mesh.address('127.211.0.36', 'shop-api-3');
+  await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'shop-api-3')) === 'NOERROR A 127.211.0.36');
+  assert.equal(await lookUp(dns, inShop, 'shop-api-1'), 'NOERROR A 10.210.0.2');
+});
+
+test('a name with a network leads to a service on it, for callers on it', async () => {
+  await mesh.address('127.211.0.34', 'shop-web', { stack: 'shop', networks: ['proxy', 'com', 'shop_back'] });
+  await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'api.shop_back')) === 'NOERROR A 127.211.0.35');
+  const expected = {
+    '127.211.0.35': ['example.shop_back', 'shop-api.shop_back'],
+    '10.210.0.4': ['shop-api-2.shop_back'],
+    [inShop]: ['web.shop_back'],
+    '192.0.2.1': ['db.shop_back', 'shop-db-1.shop_back', 'db.shop_default'],
+  };
+  for (const [found, all] of Object.entries(expected))
+    for (const name of all) assert.equal(await lookUp(dns, inShop, name), `NOERROR A ${found}`, name);
+  assert.equal(await ask('api.shop_back'), 'NOERROR A 192.0.2.1');
+});
+
+test('a name with a network hides no public host, even while the resolvers fail', async (t) => {
+  t.after(() => replies.fill(address));
+  assert.equal(await lookUp(dns, inShop, 'example.com'), 'NOERROR A 192.0.2.1');
+  replies.fill((query) => replyTo(query, [], rcodes.failed));
+  assert.equal(await lookUp(dns, inShop, 'example.com'), 'SERVFAIL');
+  replies.fill((query) => replyTo(query, [], rcodes.noSuchName));
+  assert.equal(await lookUp(dns, inShop, 'caddy.proxy'), 'NOERROR A 127.211.0.40');
+  assert.equal(await lookUp(dns, inShop, 'nope.proxy'), 'NXDOMAIN');
 });
 
 test('other types of a name have no answers', async () => {

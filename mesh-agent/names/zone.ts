@@ -1,8 +1,10 @@
 // Decides what a name means: a service of this cluster, nothing, or a name for the resolvers of the machine.
 import type { Answer } from 'dns-packet';
 import { trialHost } from '#model/network/trial.ts';
+import type { Target } from '#mesh-agent/discovery/discovery.ts';
 import { serviceOfHost } from './host-names.ts';
 import { type AddressTable, noStack, type StackNames } from './address-table.ts';
+import type { ComposeName } from './compose-names.ts';
 import { answerTo, parseQuery, type Query, rcodes } from './dns-message.ts';
 
 /** Programs ask again after this time, so that a moved name is found soon. */
@@ -36,6 +38,25 @@ export function answerLocally(query: Query, table: Known, own: StackNames | unde
   if (address !== undefined) return { result: 'service', answer: found(query, address) };
   if (service !== undefined && !(own && table.isKnown)) return { result: 'unknown', answer: answerTo(query, rcodes.failed) };
   return isMesh ? { result: 'absent', answer: answerTo(query, rcodes.noSuchName, { authorities: [missing('mesh')] }) } : undefined;
+}
+
+/**
+ * Answers a name of Docker Compose; undefined if no container has it. `target`: the service, for the name of a replica. That of the only
+ * replica leads to the virtual address, which all machines reach, and which survives an update.
+ */
+export function answerComposeName(
+  query: Query,
+  { service, slot }: ComposeName,
+  { asker, table, target }: { table: Known; asker: Asker | undefined; target: Target | undefined },
+): Local | undefined {
+  const ofService = asker?.service === service ? asker.address : table.addressOf(service);
+  const answer = (address: string | undefined): Local | undefined =>
+    address === undefined ? undefined : { result: 'service', answer: found(query, address) };
+  if (slot === undefined) return answer(ofService);
+  if (!target?.known) return { result: 'unknown', answer: answerTo(query, rcodes.failed) };
+  const { containers } = target;
+  const isOnly = slot === 0 && containers.size === (containers.has(0) ? 1 : 0);
+  return answer(isOnly ? ofService : containers.get(slot));
 }
 
 /** Returns the answer to the query of `doctor`, whose container belongs to no service; undefined for any other packet. */

@@ -305,7 +305,8 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
       ...(network ? { NetworkMode: network } : {}),
       ...(container.join?.network && { NetworkMode: `container:${spec.joined}` }),
       ...(container.join?.pid && { PidMode: `container:${spec.joined}` }),
-      ...(servers.length > 0 && resolvConf === undefined ? { Dns: servers } : {}),
+      // Also with the mounted file: apps such as nginx ask Docker's own server, which forwards to these.
+      ...(servers.length > 0 ? { Dns: servers } : {}),
     },
     ...(network ? { NetworkingConfig: { EndpointsConfig: { [network]: endpoint } } } : {}),
   };

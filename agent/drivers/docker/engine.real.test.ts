@@ -25,6 +25,8 @@ import { confinedCalls } from '#agent/drivers/docker/api/system-calls.ts';
 import { DockerNetworks } from './networks.ts';
 import { createProber } from '#agent/apps/health/probe.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
+import { dockerDns } from '#plan/core/unit.ts';
+import { replyTo, startResolver } from '#mesh-agent/names/testing/dns.ts';
 import { driverConformance } from '#agent/testing/driver.conformance.ts';
 import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { openDockerDriver } from './driver.ts';
@@ -269,6 +271,22 @@ describe('docker', () => {
       await engine.stop(id, 'SIGKILL', 0);
       await engine.start(id);
       assert.equal(await seen(), 'nameserver 10.9.0.1\n');
+    });
+  });
+
+  it("a container with the agent's resolv.conf finds services at Docker's own DNS server too", async (t) => {
+    const [engine, dir] = [engineOf('node-1'), await mkdtemp(join(tmpdir(), 'photoncloud-resolv-'))];
+    t.after(() => rm(dir, { recursive: true }));
+    const resolvConf = join(dir, 'resolv.conf');
+    await withNetwork(engine, async ({ gateway, name }) => {
+      const sidecar = await startResolver(gateway, 53, (query) => replyTo(query, [{ type: 'A', name: 'api', data: '10.211.0.7' }]));
+      t.after(() => sidecar.close());
+      await writeFile(resolvConf, `nameserver ${gateway}\n`);
+      const command = ['/busybox', 'nslookup', '-type=a', 'api.', dockerDns];
+      const id = await engine.create({ ...(await specOf('node-1', 'proxy-1', benchImage)), network: name, command, dns: [gateway], resolvConf });
+      await engine.start(id);
+      await docker.getContainer(id).wait();
+      assert.match((await engine.output(id)).text, /Address: 10\.211\.0\.7/);
     });
   });
 

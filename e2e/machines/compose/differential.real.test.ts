@@ -200,6 +200,20 @@ test('the same names and ports answer', async () => {
   assert.deepEqual(surprises(ofDocker, await observe(stack)), []);
 });
 
+test("the names of containers and networks answer, also at Docker's own DNS server", async () => {
+  const facts = await compare('names', async (runner) => {
+    await inProject(runner, 'names', runner.up('names'));
+    await factsOf(runner, 'names', report);
+    return factsOf(runner, 'names', calls);
+  });
+  assert.deepEqual(
+    ['call api.names_back:7000', 'call names-worker-2:7001', 'call names-worker-3:7001', 'resolve api:7000'].map((name) =>
+      facts.get(`caller: ${name}`),
+    ),
+    ['tcp 7000', 'tcp 7001', '', 'tcp 7000'],
+  );
+});
+
 test('a container in the namespaces of another service sees and answers the same, also after an update of that service', async () => {
   const firstProcess = 'echo process 1=$(docker exec $id cat /proc/1/cmdline | xargs -0)';
   const facts = await compare('joins', async (runner) => {

@@ -1,5 +1,6 @@
 // Names of the containers and processes that agents run for instances. Operators find them on the node by these names.
 import { sha256Hex } from '#model/core/digest.ts';
+import type { Assignment } from '#model/core/generated.ts';
 
 /** Longest host name in Linux. Docker does not limit container names, but uses them as host names. */
 const longestHostName = 63;
@@ -13,9 +14,12 @@ export function containerName(cluster: string, instance: string): string {
   return shortened(`pc-${cluster}-${instance}`, longestHostName);
 }
 
-/** Returns the default host name of a container. It survives updates, because apps such as RabbitMQ keep their data under it. */
-export function defaultHostnameOf(service: string, slot: number): string {
-  return shortened(`${service}-${slot}`, longestHostName);
+/**
+ * Returns the default host name of a container. It survives updates, because apps such as RabbitMQ keep their data under it. In a stack,
+ * replicas count from 1, as in the names of Docker Compose, which resolve.
+ */
+export function defaultHostnameOf({ service, slot = 0, stack }: Pick<Assignment, 'service' | 'slot' | 'stack'>): string {
+  return shortened(`${service}-${stack === undefined ? slot : slot + 1}`, longestHostName);
 }
 
 /** Prefix of app processes, which distinguishes them from the agent, the sidecar and Caddy. */

@@ -172,7 +172,7 @@ export interface UnitSpec {
   address?: string;
   /** The DNS server for names of services. It comes before those of `container.dns`; without both, the machine's count. */
   dns?: string[];
-  /** A file that the container gets as /etc/resolv.conf instead of `dns`, if the engine can mount it. */
+  /** A file that the container gets as /etc/resolv.conf, if the engine can mount it. Only Docker's own server then asks `dns`. */
   resolvConf?: string;
   cpuMillicores?: number;
   memoryBytes?: number;

@@ -412,7 +412,7 @@ export function unitSpecOf(
     // On the machine's network, a container has the machine's name; on that of another container, the name of that one.
     ...(isContainer && {
       container: {
-        ...(!isOnHost && !run.join?.network && { hostname: defaultHostnameOf(service, assignment.slot ?? 0) }),
+        ...(!isOnHost && !run.join?.network && { hostname: defaultHostnameOf(assignment) }),
         ...containerOptionsOf(run),
       },
     }),

@@ -314,8 +314,8 @@ test('an app gets its environment, port and sandbox', () => {
 });
 
 test('a container gets the fields of its service, and the sandbox of Docker unless it is strict', () => {
-  const specOf = (run: Run): UnitSpec | undefined => {
-    const state = nodeState({ assignments: [assignment('a', { run })], networks: { known: true, value: [network()] } });
+  const specOf = (run: Run, more = {}): UnitSpec | undefined => {
+    const state = nodeState({ assignments: [assignment('a', { run, ...more })], networks: { known: true, value: [network()] } });
     const action = planNode(state).actions.find((one) => one.kind === 'create_unit');
     return action?.kind === 'create_unit' ? action.spec : undefined;
   };
@@ -323,6 +323,7 @@ test('a container gets the fields of its service, and the sandbox of Docker unle
   const { container, sandbox } = specOf(run) ?? {};
   assert.deepEqual(container, { hostname: 'web-0', init: true, files: [{ path: '/a', content: 'b', mode: '0444' }] });
   assert.equal(specOf({ ...run, hostname: 'rabbit' })?.container?.hostname, 'rabbit');
+  assert.equal(specOf(run, { stack: 'shop' })?.container?.hostname, 'web-1');
   assert.equal(specOf({ ...run, sandbox: { unconfined: ['seccomp'] } }), undefined, 'without a grant');
   assert.deepEqual(sandbox, { capAdd: dockerCapabilities, noNewPrivileges: false, readOnlyRoot: false });
   const strict = specOf({ ...run, sandbox: { strict: true, cap_add: ['KILL'], no_new_privileges: false } })?.sandbox;

@@ -209,6 +209,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     sidecarOf: (service: string) => createSidecarAdmin(adminSocket(config, pathsOf(config.data_dir), service)),
     volumes,
     foreign: drivers.find(({ foreign }) => foreign)?.foreign,
+    externalNetworks: drivers.find(({ externalNetworks }) => externalNetworks)?.externalNetworks,
     images: pushed,
     addressesOf: (peers: readonly string[]) => askAddresses(asking, { peers }),
     debug: openDebug(parts, (id) => pushed.isOpenToAll(id)),

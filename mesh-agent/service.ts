@@ -70,7 +70,11 @@ interface Place {
 
 export class MeshService {
   /** Host names that only the stack of the app knows. */
-  readonly names: NamesOfCaller = { current: () => this.#currentNames(), loaded: (ms) => this.#loadNames(ms), target: (service, ms) => this.#ports.discovery.targetKnown(service, ms) };
+  readonly names: NamesOfCaller = {
+    current: () => this.#currentNames(),
+    loaded: (ms) => this.#loadNames(ms),
+    target: (service, ms) => this.#ports.discovery.targetKnown(service, ms),
+  };
   readonly #ports: ServicePorts;
   readonly #log: Log;
   readonly #accessLog: AccessLog;

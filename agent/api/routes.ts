@@ -5,6 +5,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { DebugSessions } from '#agent/apps/debug/sessions.ts';
 import {
+  externalNetworksPath,
   parseArchivePath,
   parseCallsPath,
   parseDataPath,
@@ -29,7 +30,7 @@ import { answerGone, answerLogs, type LogSource } from './logs.ts';
 import { answerPaths, answerSystem, type MachineSource } from './machine.ts';
 import type { Tunnels } from './tunnels.ts';
 import { answerCalls, answerUsage, type UsageSource } from './usage.ts';
-import { answerDeletion, answerFound, answerVolumes, type VolumeSource } from './volumes.ts';
+import { answerDeletion, answerExternalNetworks, answerFound, answerVolumes, type VolumeSource } from './volumes.ts';
 
 export interface RouteOptions extends ArchiveSink, ImageSource, MachineSource, UsageSource, VolumeSource {
   logs: LogSource;
@@ -82,6 +83,9 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (_client, ...given) => answerArchive(options, ...given));
   route('GET', '/v1/data', parseDataPath, (_client, query, _, response) => answerFound(options, query, response));
   route('GET', '/v1/data/:stack', parseProjectPath, (_client, stack, _, response) => answerFound(options, stack, response));
+  route('GET', externalNetworksPath, exactly(externalNetworksPath), (_client, _path, _, response) =>
+    answerExternalNetworks(options, response),
+  );
   route('DELETE', `${volumesPath}/:name`, volumeIn, (client, name, _, response) => answerDeletion(options, client, name, response));
   await app.ready();
   return app;

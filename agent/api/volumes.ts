@@ -1,4 +1,4 @@
-// Lists the volumes of this node, deletes one, and finds the data of other programs.
+// Lists the volumes of this node, deletes one, and finds the data and the networks of other programs.
 import type { ServerResponse } from 'node:http';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
@@ -10,6 +10,7 @@ import type { NodeVolumes } from '#agent/explain/usage/volumes.ts';
 export interface VolumeSource {
   volumes: Pick<NodeVolumes, 'has' | 'list' | 'remove'>;
   foreign?: Driver['foreign'];
+  externalNetworks?: Driver['externalNetworks'];
   policy: () => NodePolicy;
 }
 
@@ -43,4 +44,9 @@ export async function answerFound({ foreign, policy }: VolumeSource, asked: Data
   response.writeHead(200, head).flushHeaders();
   const found = typeof asked === 'string' ? ((await foreign?.hasProject(asked)) ?? false) : ((await foreign?.find(asked)) ?? []);
   response.end(`${JSON.stringify({ found })}\n`);
+}
+
+export async function answerExternalNetworks({ externalNetworks }: VolumeSource, response: ServerResponse): Promise<void> {
+  response.writeHead(200, head).flushHeaders();
+  response.end(`${JSON.stringify({ found: (await externalNetworks?.list()) ?? [] })}\n`);
 }

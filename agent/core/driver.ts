@@ -6,6 +6,7 @@ import type { LocalPolicy } from './policy.ts';
 import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
+import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
 import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { Clock, Engine, Log, MayUseImage, Unit, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
@@ -50,6 +51,8 @@ export interface Driver {
   readonly directories?: VolumeDirectories;
   /** The data of other programs. Both methods throw engine_*. */
   readonly foreign?: { find(query: DataQuery): Promise<ForeignData[]>; hasProject(name: string): Promise<boolean> };
+  /** The networks of other programs. Throws engine_*. */
+  readonly externalNetworks?: { list(): Promise<ExternalNetwork[]> };
   readonly oneShots?: OneShots;
   storageDirectories?(): StorageDirectories;
 }

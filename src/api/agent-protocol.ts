@@ -10,6 +10,7 @@
 //   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends ArchiveAnswers, the client a tar file
 //   GET /v1/data?query=JSON → 200, {found: ForeignData[]} for a DataQuery (src/plan/volumes/outside-writers.ts)
 //   GET /v1/data/{stack} → 200, {found}: whether Docker Compose has data of a project with this name
+//   GET /v1/external-networks → 200, {found: ExternalNetwork[]} (src/plan/stacks/external-networks.ts)
 //   GET /v1/debug/{service}/{instance_id} → a websocket for a terminal; debug-protocol.ts defines it
 //   GET /v1/system → 200, OsFacts as JSON (src/plan/explain/doctor/os.ts)
 //   GET /v1/network?peers=A,B → 200, PathFacts as JSON on each line (src/plan/explain/doctor/pairs.ts); peers as in AddressesRequest
@@ -82,6 +83,7 @@ export function parseCallsPath(text: string): string | undefined {
   return /^\/v1\/usage\/([a-z0-9-]{1,63})\/calls$/.exec(text)?.[1];
 }
 
+export const externalNetworksPath = '/v1/external-networks';
 export const systemPath = '/v1/system';
 
 export function networkPath(peers: readonly string[]): string {

@@ -8,6 +8,7 @@ import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import type { History } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
+import { type ExternalNetwork, isExternalNetwork } from '#plan/stacks/external-networks.ts';
 import { type DataQuery, type ForeignData, isForeignData } from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import {
@@ -29,6 +30,7 @@ import {
   callsPath,
   dataPath,
   deletionMs,
+  externalNetworksPath,
   gonePath,
   historyPath,
   type LogItem,
@@ -158,6 +160,12 @@ export class ClusterAgents {
 
   async hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean> {
     return (await this.#found(nodeId, projectPath(stack), signal)) !== false;
+  }
+
+  async externalNetworks(nodeId: string, signal: AbortSignal): Promise<ExternalNetwork[]> {
+    const found = await this.#found(nodeId, externalNetworksPath, signal);
+    if (Array.isArray(found) && found.every(isExternalNetwork)) return found;
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
   }
 
   async #found(nodeId: string, path: string, signal: AbortSignal): Promise<unknown> {

@@ -5,6 +5,7 @@ import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/existing-data.ts';
+import type { Attachment, NamedNetwork } from '#plan/stacks/external-networks.ts';
 import type { Place, RelativePath } from '#plan/stacks/paths.ts';
 import { policiesAllowing, isCalled } from '#plan/stacks/policies.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
@@ -22,6 +23,7 @@ import { withJoined } from './joins.ts';
 import { boundDirectoryOf, withConstraints } from './mounts.ts';
 import { withRestartPolicy } from './lifecycle.ts';
 import { serviceNamesOf, composeNetworksOf, recordInStack, type ServiceName } from './names.ts';
+import { attachmentFieldsOf, namedNetworksOf } from './external-networks.ts';
 import { networkFieldsOf } from './networks.ts';
 import { withPorts, withUdpPorts } from './ports.ts';
 import type { GivenSecret, Piece, Project, Scope } from './scope.ts';
@@ -42,6 +44,8 @@ export interface ComposeInput {
   places?: ReadonlyMap<string, Place>;
   /** The existing data of services, by the name of their record. */
   taken?: ReadonlyMap<string, Taken>;
+  /** The networks of Docker that services are attached to, by the name of their record. */
+  attached?: ReadonlyMap<string, Attachment>;
   /** By image. One without an entry declares none. */
   imageVolumes?: ReadonlyMap<string, ImageVolumes>;
   /** Names of the images that were built. */
@@ -66,6 +70,8 @@ export interface Conversion {
   project: ComposeProject;
   /** By the name of the record. */
   pullPolicies: ReadonlyMap<string, PullPolicy | undefined>;
+  /** By the name of the record. */
+  namedNetworks: ReadonlyMap<string, NamedNetwork[]>;
   /** `run.secrets` names them without a version. Its other names are those of existing secrets. */
   secrets: GivenSecret[];
 }
@@ -99,7 +105,8 @@ export function convertCompose(input: ComposeInput): Conversion {
   const { directory = '/', ownName = '' } = project ?? {};
   const own = { name: ownName, directory, services: names };
   const pullPolicies = new Map(drafts.map(({ record, scope }) => [record.name, pullPolicyOf(scope)]));
-  const known = { project: own, pullPolicies, inactive, relative, findings };
+  const namedNetworks = new Map(drafts.map(({ record, scope }) => [record.name, namedNetworksOf(scope)]));
+  const known = { project: own, pullPolicies, namedNetworks, inactive, relative, findings };
   if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], policies: [], builds: [], secrets: [] };
   const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
   return { ...known, services, policies, builds, secrets: [...(project?.secrets.values() ?? [])] };
@@ -144,6 +151,7 @@ function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeo
     secrets: new Map(),
     isDeployment: input.isDeployment === true,
     places: input.places,
+    attached: input.attached ?? new Map(),
     names: serviceNamesOf(services, { all: declared, stack }, report),
     inactive: others.map((service) => recordInStack(stack ?? '', service, declared)),
     jobs: new Set(jobs.map(([job]) => job)),
@@ -190,7 +198,7 @@ function draftsOf(project: Project, { imageVolumes = new Map(), taken }: Compose
     const pieces = piecesOf(scope);
     const origins = new Map(pieces.flatMap(({ piece, ...from }) => fieldsIn(piece).map((field) => [field, from] as const)));
     const record = join([networkFieldsOf(scope), ...pieces.map(({ piece }) => piece)]);
-    return { scope, origins, record };
+    return { scope, origins, record: join([record, attachmentFieldsOf(record, scope)]) };
   });
   const backup = backupOfStack(project.model, report);
   const finished = drafts.map((draft) => {

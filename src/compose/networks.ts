@@ -1,28 +1,39 @@
 // Converts the networks of a compose service to fields of its record.
+import type { Attachment } from '#plan/stacks/external-networks.ts';
 import { fieldsOf, isOn, type Part, textOf } from './file/part.ts';
 import { composeNetworksOf } from './names.ts';
 import type { Piece, Scope } from './scope.ts';
 
 /** Returns the fields of a record that follow from the service's networks. With `network_mode`, a container joins no network. */
-export function networkFieldsOf({ keys, project }: Scope): Piece {
+export function networkFieldsOf(scope: Scope): Piece {
+  const { keys, project } = scope;
   const declared = fieldsOf(fieldsOf(project.model).get('networks'));
   const joined = composeNetworksOf(keys);
-  const has = (option: string) => (name: string) => isOn(fieldsOf(declared.get(name)).get(option));
+  const hasIpv6 = (key: string): boolean =>
+    isOn(fieldsOf(declared.get(key)).get('enable_ipv6')) || !!attachedNetworkOf(key, scope)?.has_ipv6;
   const names = [...new Set(joined.map((key) => dockerName(key, declared.get(key), project.name)))].sort();
   const isDefault = project.stack === undefined || names.join() === `${project.stack}_default`;
   return {
     ...(!isDefault && { networks: names }),
-    run: { ...(joined.some(has('enable_ipv6')) && { ipv6: true }), ...(isInternal({ keys, project }) && { internal: true }) },
+    run: { ...(joined.some(hasIpv6) && { ipv6: true }), ...(isInternal(scope) && { internal: true }) },
   };
 }
 
 /** Checks whether all networks of a service are `internal`. */
-export function isInternal({ keys, project }: Pick<Scope, 'keys' | 'project'>): boolean {
-  const declared = fieldsOf(fieldsOf(project.model).get('networks'));
-  return !keys.has('network_mode') && composeNetworksOf(keys).every((name) => isOn(fieldsOf(declared.get(name)).get('internal')));
+export function isInternal(scope: Scope): boolean {
+  const declared = fieldsOf(fieldsOf(scope.project.model).get('networks'));
+  const isIt = (key: string): boolean => isOn(fieldsOf(declared.get(key)).get('internal')) || !!attachedNetworkOf(key, scope)?.is_internal;
+  return !scope.keys.has('network_mode') && composeNetworksOf(scope.keys).every(isIt);
 }
 
-function dockerName(key: string, network: Part | undefined, project: string): string {
+/** Returns the network of Docker behind a key of the service's `networks`; undefined if the service is not attached to one. */
+export function attachedNetworkOf(key: string, { project, service }: Scope): Attachment['networks'][number] | undefined {
+  const name = dockerName(key, fieldsOf(fieldsOf(project.model).get('networks')).get(key), project.name);
+  return project.attached.get(project.names.get(service)?.record ?? '')?.networks.find((one) => one.name === name);
+}
+
+/** Returns the name that Docker Compose gives a network. */
+export function dockerName(key: string, network: Part | undefined, project: string): string {
   const options = fieldsOf(network);
   const external = options.get('external');
   return textOf(options.get('name')) || textOf(fieldsOf(external).get('name')) || (isOn(external) ? key : `${project}_${key}`);

@@ -1,6 +1,7 @@
 // Defines the input and the result of the rules that convert the keys of a service, and parses common values for them.
 import { parseBytes } from '#model/core/bytes.ts';
 import type { Run, Service } from '#model/core/generated.ts';
+import type { Attachment } from '#plan/stacks/external-networks.ts';
 import type { Place, RelativePath } from '#plan/stacks/paths.ts';
 import type { Effect } from './file/findings.ts';
 import type { Variables } from './file/interpolate.ts';
@@ -41,6 +42,7 @@ export interface Project {
   /** As in `ComposeInput`. */
   isDeployment: boolean;
   places: ReadonlyMap<string, Place> | undefined;
+  attached: ReadonlyMap<string, Attachment>;
   /** Of the first compose file. */
   directory: string;
   /** Services that others wait for until they have ended. */

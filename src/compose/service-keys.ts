@@ -13,6 +13,7 @@ import { networkMode, pid } from './joins.ts';
 import { dependsOn, links, restart } from './lifecycle.ts';
 import { tmpfs, volumes } from './mounts.ts';
 import { isReachedAs, withRecordNames } from './names.ts';
+import { attachedNetworkOf } from './networks.ts';
 import { ports } from './publish.ts';
 import { bytesOf, numberOf, type Piece, type Rule, type Scope, secondsOf, variablesOf } from './scope.ts';
 import { configs, reportReadable, secrets } from './secrets.ts';
@@ -71,10 +72,12 @@ const ulimits: Rule = (part, scope) => ({
 
 const plainCapability = (name: string): string => name.toUpperCase().replace(/^CAP_/, '');
 
-const networks: Rule = (part, { project, report, service }) => {
+const networks: Rule = (part, scope) => {
+  const { project, report, service } = scope;
   const name = project.names.get(service) ?? { record: service, aliases: [] };
-  for (const network of fieldsOf(part).values()) {
+  for (const [joined, network] of fieldsOf(part)) {
     for (const [key, option] of fieldsOf(network)) {
+      if (key === 'ipv4_address' && attachedNetworkOf(joined, scope)) continue;
       const others = itemsOf(option)
         .map(textOf)
         .filter((alias) => !isReachedAs(name, alias));

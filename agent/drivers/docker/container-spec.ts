@@ -30,20 +30,45 @@ const orderLabel = 'photoncloud.order';
 /** The limits that a container was created without. */
 const withoutLimitsLabel = 'photoncloud.without-limits';
 
+/** Has the external networks of a container as JSON. Each start attaches them: before API 1.44, a creation takes only one network. */
+const networksLabel = 'photoncloud.networks';
+
 export const resolvConfTarget = '/etc/resolv.conf';
 const nanoCpusPerMillicore = 1_000_000;
 /** The engine rejects less than a hundredth of a CPU. */
 const leastMillicores = 10;
 const tmpfsBytes = 67_108_864;
 
-/** Returns a network name with cluster, node and service, so that two agents never share one. Ids have no `_`, so names are unique. */
+/**
+ * Returns a network name with cluster, node and service, so that two agents never share one. Ids have no `_`, so names are unique. It sorts
+ * before external networks, because Docker gives a container's default route to the first name.
+ */
 export function networkName(cluster: string, node: string, service: string): string {
-  return shortened(`pc_${cluster}_${node}_${service}`, 120);
+  return shortened(`0-pc_${cluster}_${node}_${service}`, 120);
 }
 
 export function labelsOf(labels: Record<string, string> | undefined): UnitLabels {
   const of = (name: keyof UnitLabels): string => labels?.[labelNames[name]] ?? '';
   return { cluster: of('cluster'), node: of('node'), service: of('service'), instance: of('instance'), revision: of('revision') };
+}
+
+/** An external network of a container, with all its names there. */
+export type Attached = NonNullable<Run['external_networks']>[number] & { aliases: string[] };
+
+/** Returns the external networks of a container with these labels. */
+export function attachedOf(labels: Record<string, string>): Attached[] {
+  return JSON.parse(labels[networksLabel] || '[]') as Attached[];
+}
+
+/** Returns the label for `attachedOf`. Without networks it is empty: otherwise the container would have that of its image. */
+function networksLabelOf({ external_networks: networks = [], hostname }: ContainerOptions): Record<string, string> {
+  const attached = networks.map((one): Attached => ({ ...one, aliases: [...new Set([one.aliases ?? [], hostname ?? []].flat())] }));
+  return { [networksLabel]: attached.length === 0 ? '' : JSON.stringify(attached) };
+}
+
+/** Returns the sysctls. A container on two networks does not forward: the others there could send through it, as its service. */
+function sysctlsOf({ external_networks: networks, sysctls }: ContainerOptions): [string, string][] {
+  return Object.entries({ ...(networks && { 'net.ipv4.ip_forward': '0' }), ...sysctls });
 }
 
 function mount(source: string, target: string, readOnly: boolean): MountSettings {
@@ -246,7 +271,7 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
   const servers = [...(dns ?? []), ...(container.dns ?? [])];
   const ports = bindingsOf(spec);
-  const sysctls = Object.entries(container.sysctls ?? {});
+  const sysctls = sysctlsOf(container);
   const ofInterface = sysctls.filter(([name]) => network && circumstances.hasEndpointSysctls && interfaceSysctl.test(name));
   const endpoint = {
     Aliases: [spec.labels.instance],
@@ -261,7 +286,7 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
     ...(container.tty && { Tty: true }),
     ...(container.stdin_open && { OpenStdin: true }),
     ...(container.attached && { OpenStdin: true, StdinOnce: true }),
-    Labels: { ...container.labels, ...labels, ...orderLabelsOf(spec) },
+    Labels: { ...container.labels, ...labels, ...networksLabelOf(container), ...orderLabelsOf(spec) },
     Env: envOf({ ...spec.env, ...secretEnv, ...spec.hookEnv }, container),
     // Without a signal, the engine uses that of the image.
     ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),

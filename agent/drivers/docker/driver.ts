@@ -40,6 +40,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     pushes: engine.images,
     directories: engine.volumes,
     foreign: engine.foreign,
+    externalNetworks: engine.externalNetworks,
     oneShots: engine.oneShots,
     readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
     measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),

@@ -283,7 +283,13 @@ describe('docker', () => {
       t.after(() => sidecar.close());
       await writeFile(resolvConf, `nameserver ${gateway}\n`);
       const command = ['/busybox', 'nslookup', '-type=a', 'api.', dockerDns];
-      const id = await engine.create({ ...(await specOf('node-1', 'proxy-1', benchImage)), network: name, command, dns: [gateway], resolvConf });
+      const id = await engine.create({
+        ...(await specOf('node-1', 'proxy-1', benchImage)),
+        network: name,
+        command,
+        dns: [gateway],
+        resolvConf,
+      });
       await engine.start(id);
       await docker.getContainer(id).wait();
       assert.match((await engine.output(id)).text, /Address: 10\.211\.0\.7/);

@@ -23,6 +23,7 @@ import {
   messageOf,
 } from '#agent/drivers/docker/api/errors.ts';
 import { DockerEvents } from './events.ts';
+import { ExternalNetworks } from './external-networks.ts';
 import { checkPortsFree } from './free-ports.ts';
 import { VolumeFills } from './fill.ts';
 import type { Archives } from '#agent/volumes/archives.ts';
@@ -129,6 +130,7 @@ export class DockerEngine implements ContainerEngine {
   readonly #stream: Docker;
   readonly images: DockerImages;
   readonly networks: DockerNetworks;
+  readonly externalNetworks: ExternalNetworks;
   readonly volumes: DockerVolumes;
   readonly storage = new EngineStorage(() => this.#asked());
   readonly foreign: ForeignDataFinder;
@@ -181,6 +183,7 @@ export class DockerEngine implements ContainerEngine {
       guard: options.pullGuard,
     });
     this.networks = new DockerNetworks(this.#work, options);
+    this.externalNetworks = new ExternalNetworks(this.#work, options);
     const forFiles = dockerClient({ ...socket, timeout: filesTimeoutMs });
     this.volumes = new DockerVolumes(this.#work, { ...options, forFiles, host: async () => (await this.#asked()).Name });
     this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
@@ -485,6 +488,7 @@ export class DockerEngine implements ContainerEngine {
   async #start(found: Docker.ContainerInspectInfo, usedCopies: readonly string[]): Promise<void> {
     const short = found.Id.slice(0, 12);
     await checkPortsFree(found.HostConfig);
+    await this.externalNetworks.attach(found);
     // A second writer must not also prevent the backup of an app that runs.
     if (!orderOf(found.Config.Labels))
       await this.foreign.refuseWriters(writtenBy(found), labelsOf(found.Config.Labels).service, usedCopies);

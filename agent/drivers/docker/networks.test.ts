@@ -38,7 +38,7 @@ test('a network is not listed while it is removed, so that no new container uses
   const refused = Promise.withResolvers<void>();
   const network = {
     Id: 'c0ffee',
-    Name: 'pc_c_n_web',
+    Name: '0-pc_c_n_web',
     Labels: { 'photoncloud.service': 'web' },
     IPAM: { Config: [{ Subnet: '10.1.0.0/28', Gateway: '10.1.0.1' }] },
   };

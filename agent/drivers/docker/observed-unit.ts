@@ -10,9 +10,15 @@ import { reachableAddress } from './networks.ts';
 
 const states: Record<string, UnitState> = { created: 'created', running: 'running', paused: 'running', restarting: 'running' };
 
+/** Returns the endpoints of a container without those on external networks. */
+function ownEndpointsOf({ HostConfig: host, NetworkSettings: { Networks: networks } }: Docker.ContainerInspectInfo): Docker.NetworkInfo[] {
+  const own = networks?.[host.NetworkMode ?? ''];
+  return own ? [own] : Object.values(networks ?? {});
+}
+
 /** Returns the address that the container has at each start; undefined if the engine chooses one. */
 export function fixedAddressOf(found: Docker.ContainerInspectInfo): string | undefined {
-  for (const { IPAMConfig } of Object.values(found.NetworkSettings.Networks ?? {})) {
+  for (const { IPAMConfig } of ownEndpointsOf(found)) {
     const { IPv4Address: address } = (IPAMConfig ?? {}) as { IPv4Address?: string };
     if (address) return address;
   }
@@ -66,7 +72,7 @@ function failureOf({ ExitCode, Output, Start, End }: CheckResult, timeoutMs: num
 export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet[], oomKills = 0): Unit {
   const state = states[found.State.Status] ?? 'exited';
   // The agent fixes an address only on bridges that this machine has.
-  const address = fixedAddressOf(found) ?? reachableAddress(Object.values(found.NetworkSettings.Networks ?? {}), host);
+  const address = fixedAddressOf(found) ?? reachableAddress(ownEndpointsOf(found), host);
   const resolvConf = found.HostConfig.Mounts?.find(({ Target }) => Target === resolvConfTarget)?.Source;
   const dns = (found.HostConfig.Dns ?? []) as string[];
   const joined = joinedId(found);

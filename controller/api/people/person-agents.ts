@@ -4,6 +4,7 @@
 import type { FastifyInstance } from 'fastify';
 import type { WebSocket } from 'ws';
 import {
+  externalNetworksPath,
   ownPrograms,
   parseArchivePath,
   parseCallsPath,
@@ -43,7 +44,7 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (path === systemPath || parseNetworkPath(path)) return { function: 'usage' };
   const measured = parseHistoryPath(path) ?? parseCallsPath(path);
   if (measured !== undefined) return { function: 'usage', service: measured };
-  if (parseDataPath(path)) return { function: 'data' };
+  if (parseDataPath(path) || path === externalNetworksPath) return { function: 'data' };
   const stack = parseProjectPath(path);
   if (stack !== undefined) return { function: 'project', stack };
   const archive = parseArchivePath(path);
@@ -105,6 +106,7 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
     },
     findData: (...given) => agents.findData(...given),
     hasProject: (...given) => agents.hasProject(...given),
+    externalNetworks: (...given) => agents.externalNetworks(...given),
     history: (...given) => agents.history(...given),
     calls: (...given) => agents.calls(...given),
     system: (...given) => agents.system(...given),

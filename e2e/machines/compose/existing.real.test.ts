@@ -145,6 +145,47 @@ test('a backup is restored into a volume that Docker Compose has created', async
   await assertRows(first, 'blog', ['anonymous']);
 });
 
+test('a stack and a project of Docker Compose reach each other on an external network, which is no way into the cluster', async (t) => {
+  const { admin, first } = cluster;
+  const second = cluster.machine(2);
+  const server = (name: string, more = {}) => ({ ...app(), command: ['nc', '-ll', '-p', '80', '-e', 'echo', name], ...more });
+  const edge = { name: 'edge', ipam: { config: [{ subnet: '172.23.0.0/24' }] } };
+  await composeUp(second, 'gate', JSON.stringify({ services: { caddy: server('caddy') }, networks: { default: edge } }), []);
+  const networks = { default: {}, edge: { aliases: ['www'], ipv4_address: '172.23.0.8' } };
+  const file = (web: string): string =>
+    JSON.stringify({
+      services: { web: server(web, { networks, ports: ['8088:80'] }), db: server('db') },
+      networks: { edge: { external: true } },
+    });
+  const call = (from: string, name: string): Promise<string> =>
+    second.must(`docker exec ${from} nc -w 3 ${name} 80 -e sh -c 'head -n 1 >&2' 2>&1`);
+  const web = containerOf('site-web');
+  t.after(() => admin.ctl(['stack', 'delete', 'site', '--force']));
+
+  await first.write('/srv/site/compose.yaml', file('web'));
+  assert.match(await deploy(2, 'site', '/srv/site'), /edge on node-2.*--data-on node-2/s);
+  assert.match(await deploy(0, 'site', '/srv/site', ['--data-on=node-2']), /the Docker network edge/);
+  for (const name of ['web', 'www', 'site-web-1', '172.23.0.8']) assert.equal(await call('gate-caddy-1', name), 'web\n', name);
+  for (const name of ['caddy', 'gate-caddy-1']) assert.equal(await call(web, name), 'caddy\n', name);
+  for (const name of ['db', 'site-db-1', 'db.site_default']) assert.equal(await call(web, name), 'db\n', name);
+  assert.equal(await first.must(`busybox nc ${second.ip} 8088 -e sh -c 'head -n 1 >&2' 2>&1`), 'web\n');
+  const forwarded = `docker exec ${web} awk '/^Ip: [0-9]/ { print $7 }' /proc/net/snmp`;
+  await second.must(
+    `nsenter --net --target $(docker inspect --format '{{.State.Pid}}' gate-caddy-1) ip route add 10.211.0.0/16 via 172.23.0.8`,
+  );
+  await second.run('docker exec gate-caddy-1 timeout 1 nslookup site-db. 10.211.0.1');
+  assert.equal(await second.must(forwarded), '0\n');
+
+  await first.write('/srv/site/compose.yaml', file('new'));
+  await deploy(0, 'site', '/srv/site');
+  assert.equal(await call('gate-caddy-1', '172.23.0.8'), 'new\n');
+
+  await second.must(`docker network disconnect edge ${web}; cd /srv/gate; docker-compose down --timeout 0; docker kill ${web}`);
+  await waitFor('the reason', async () => (await admin.ctl(['why', 'site-web'])).stdout.includes('has no network edge'));
+  await second.must('cd /srv/gate; docker-compose up --detach');
+  await waitFor('the app', async () => (await call('gate-caddy-1', 'www')) === 'new\n');
+});
+
 test('if a node does not respond, or two have the volume of a removed project, the operator chooses', async () => {
   const [first, second, file] = [cluster.first, cluster.machine(2), fileOf({ named: databases.named })];
   await composeUp(first, 'my_wiki', file, ['named']);

@@ -5,6 +5,7 @@ import { type Refuse, show } from '#model/core/problem.ts';
 import { healthOf, updateSettingsOf } from './defaults.ts';
 import { calledProtocolOf, claimedPortsOf } from '#model/network/ports.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
+import { hasExternalAddress } from './run.ts';
 
 /** Returns why two revisions of a service can't run side by side and share its calls; undefined if they can. */
 function canaryObstacle(service: Service): string | undefined {
@@ -13,6 +14,7 @@ function canaryObstacle(service: Service): string | undefined {
   if (mode === 'global') return 'a global service has one instance on each node';
   if (volume) return `only one can write to the volume ${volume.source}`;
   if (port !== undefined) return `only one can have port ${port} of a machine (a route has no such limit)`;
+  if (hasExternalAddress(run)) return 'only one can have its address on an external network';
   if (run?.unit !== undefined) return `a machine has only one unit ${run.unit}`;
   if (run?.join) return `each shares the namespaces of an instance of ${run.join.service}`;
   if (update?.max_surge === 0) return 'max_surge is 0';

@@ -4,11 +4,12 @@ import { abilitiesOf, driverFields, driverOfRun, driversThat } from '#model/core
 import type { Assignment, Run, RunSpec, Service } from '#model/core/generated.ts';
 import { isRuntimePath, normalizePath } from '#model/core/path.ts';
 import { childPath, type Refuse, refuseDuplicates } from '#model/core/problem.ts';
+import { builtInNetworks } from '#model/network/defaults.ts';
 import { checkPublish } from '#model/network/rules.ts';
 import { checkSecrets } from '#model/secrets/rules.ts';
 import { checkVolumes } from '#model/volumes/rules.ts';
 import { calledProtocolOf, extraPortsOf } from '#model/network/ports.ts';
-import { containerOptionsOf } from './run.ts';
+import { containerOptionsOf, hasExternalAddress } from './run.ts';
 import { isNetworkFile } from './joins.ts';
 import { checkModule } from './module-rules.ts';
 import { checkUnit } from './unit-rules.ts';
@@ -42,15 +43,37 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
       'network',
       `leaves all calls to ${service}; set mesh_mode to none, and leave out ports and protocol`,
     );
-  const ofNetwork = ['network', 'publish', 'hostname', 'dns', 'extra_hosts', 'ipv6', 'internal', 'cloud_metadata'] as const;
+  const ofNetwork = [
+    'network',
+    'publish',
+    'hostname',
+    'dns',
+    'extra_hosts',
+    'ipv6',
+    'internal',
+    'cloud_metadata',
+    'external_networks',
+  ] as const;
   for (const field of [...(network ? ofNetwork : []), ...(pid ? (['pid'] as const) : [])])
     if (field in containerOptionsOf(run) || (field === 'publish' && run.publish?.length))
       refuse(`$.run.${field}`, run[field], 'network', `conflicts with run.join; set it in ${service}`);
 }
 
+function checkExternalNetworks(run: Run, { replicas = 1 }: Service, refuse: Refuse): void {
+  const networks = (run.external_networks ?? []).map(({ name }, at) => ({ path: `$.run.external_networks[${at}].name`, name }));
+  refuseDuplicates(networks, ({ name }) => name, refuse, 'is the same network');
+  for (const { name, path } of networks) {
+    if (builtInNetworks.includes(name)) refuse(path, name, 'reserved', 'is built into Docker; name a network that was created');
+    else if (run.network !== undefined) refuse(path, name, 'network', 'conflicts with run.network; leave out one of them');
+  }
+  if (replicas > 1 && hasExternalAddress(run))
+    refuse('$.replicas', replicas, 'address', 'must be 1, because the container has a fixed address on an external network');
+}
+
 export function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
   checkJoin(run, service, refuse);
+  checkExternalNetworks(run, service, refuse);
   checkModule(run, service, refuse);
   checkUnit(run, service, refuse);
   if (run.network === 'none' && (service.mesh_mode !== 'none' || Object.keys(service.ports).length > 0))

@@ -39,6 +39,7 @@ export interface ResolvedRun extends t.Run {
 export type ContainerOptions = Pick<
   t.Run,
   | 'cloud_metadata'
+  | 'external_networks'
   | 'extra_hosts'
   | 'gpus'
   | 'group_add'
@@ -73,6 +74,11 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
       target,
       ...(permissions !== 'rwm' && { permissions }),
     })),
+    external_networks: sorted(run.external_networks ?? [], ({ name }) => name).map(({ address, aliases = [], name }) => ({
+      name,
+      ...(aliases.length > 0 && { aliases: aliases.toSorted() }),
+      ...(address !== undefined && { address }),
+    })),
     extra_hosts,
     files: sorted(files, ({ path }) => path).map(({ path, content, mode = '0444' }) => ({ path, content, mode })),
     gpus: [...new Set(gpus)].sort(),
@@ -99,6 +105,11 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
     typeof value === 'object' && value !== null ? Object.keys(value).length > 0 : value !== undefined && value !== false;
   const plain = plainOptions.map((field) => [field, run[field]] as const);
   return Object.fromEntries([...plain, ...Object.entries(options)].filter(([, value]) => isSet(value)));
+}
+
+/** Checks whether a container has a fixed address on an external network, so that no second one can run on its node. */
+export function hasExternalAddress(run: Pick<t.Run, 'external_networks'> | undefined): boolean {
+  return run?.external_networks?.some(({ address }) => address !== undefined) === true;
 }
 
 /** Returns the run spec of a service with its defaults, or undefined if the service is unmanaged. */

@@ -38,6 +38,7 @@ export const driverFields = [
   'ipv6',
   'internal',
   'cloud_metadata',
+  'external_networks',
   'publish',
   'shm_bytes',
   'ulimits',

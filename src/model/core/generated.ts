@@ -22,7 +22,7 @@ export type NodeId = string;
  */
 export type RevisionId = string;
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
+ * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
  *
  * @maxItems 512
  *
@@ -1106,6 +1106,31 @@ export interface Run {
    */
   internal?: boolean;
   /**
+   * Networks that exist in the node's Docker, and that no cluster has created. The container is on them besides its service's bridge; no policy applies there. Each needs a grant.
+   *
+   * @maxItems 32
+   *
+   * Items: One network.
+   */
+  external_networks?: {
+    /**
+     * Its name in Docker.
+     */
+    name: string;
+    /**
+     * Names of the container on that network, besides its host name.
+     *
+     * @maxItems 40
+     *
+     * Items: A host name
+     */
+    aliases?: string[];
+    /**
+     * Its IPv4 address there. Default: Docker chooses one.
+     */
+    address?: string;
+  }[];
+  /**
    * Whether the container reaches a cloud's metadata service, such as 169.254.169.254, and other link-local addresses. Needs a grant. Default: false.
    */
   cloud_metadata?: boolean;
@@ -1241,7 +1266,7 @@ export interface Run {
    */
   ipc?: 'host';
   /**
-   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; on the machine's network, that of the machine.
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, counted from 1, such as `shop-web-1`; on the machine's network, that of the machine.
    */
   hostname?: string;
   /**
@@ -4940,6 +4965,31 @@ export interface Run1 {
    */
   internal?: boolean;
   /**
+   * Networks that exist in the node's Docker, and that no cluster has created. The container is on them besides its service's bridge; no policy applies there. Each needs a grant.
+   *
+   * @maxItems 32
+   *
+   * Items: One network.
+   */
+  external_networks?: {
+    /**
+     * Its name in Docker.
+     */
+    name: string;
+    /**
+     * Names of the container on that network, besides its host name.
+     *
+     * @maxItems 40
+     *
+     * Items: A host name
+     */
+    aliases?: string[];
+    /**
+     * Its IPv4 address there. Default: Docker chooses one.
+     */
+    address?: string;
+  }[];
+  /**
    * Whether the container reaches a cloud's metadata service, such as 169.254.169.254, and other link-local addresses. Needs a grant. Default: false.
    */
   cloud_metadata?: boolean;
@@ -5075,7 +5125,7 @@ export interface Run1 {
    */
   ipc?: 'host';
   /**
-   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; on the machine's network, that of the machine.
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, counted from 1, such as `shop-web-1`; on the machine's network, that of the machine.
    */
   hostname?: string;
   /**

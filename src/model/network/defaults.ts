@@ -2,6 +2,9 @@
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type * as t from '#model/core/generated.ts';
 
+/** Each Docker has these networks. No container is attached to them besides its own bridge. */
+export const builtInNetworks: readonly string[] = ['bridge', 'host', 'none'];
+
 /** Returns the networks that a service joins; none outside of a stack. */
 export function joinedNetworksOf({ networks, stack }: Pick<t.Service, 'networks' | 'stack'>): readonly string[] {
   return stack === undefined ? [] : (networks ?? [`${stack}_default`]);

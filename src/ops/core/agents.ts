@@ -10,6 +10,7 @@ import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import type { History } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
+import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
 import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
@@ -41,6 +42,8 @@ export interface Agents<Channel = unknown> {
   findData(nodeId: string, query: DataQuery, signal: AbortSignal): Promise<ForeignData[]>;
   /** Checks whether Docker Compose has data of a project with the name of a stack. */
   hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean>;
+  /** Lists the networks of other programs. It needs the role `operator` for the cluster. */
+  externalNetworks(nodeId: string, signal: AbortSignal): Promise<ExternalNetwork[]>;
   /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
   /** Checks whether a node has a pushed image. It then keeps it as if it was pushed now. */

@@ -1,6 +1,6 @@
 // Converts a bundle of compose files to records.
 import type { ComposeBundle } from '#compose/bundle.ts';
-import type { Conversion } from '#compose/convert.ts';
+import type { ComposeInput, Conversion } from '#compose/convert.ts';
 import { groupFindings } from '#compose/file/findings.ts';
 import type { ImageVolumes } from '#compose/implied-volumes.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -13,7 +13,6 @@ import type { OpContext } from '#ops/core/context.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { documentOf } from '#ops/store/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
-import type { Existing } from '#plan/stacks/existing-data.ts';
 import type { FindingEvent } from './events.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 
@@ -34,7 +33,7 @@ export async function* convertRecords(
   context: Pick<OpContext, 'parse' | 'person'>,
   { bundle, environment, stack }: ConvertInput,
   running: readonly Service[],
-  place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<Existing, 'places' | 'taken'>>,
+  place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'places' | 'taken'>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
   // Loaded on demand: the schema of compose files is large.

@@ -33,6 +33,7 @@ import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
 import { grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { type DataChoice, twinsOf } from '#plan/stacks/existing-data.ts';
+import { withAttachment } from '#plan/stacks/external-networks.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
@@ -43,6 +44,7 @@ import { convertRecords } from './convert.ts';
 import { type Placed, placePaths, readFacts, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { findExisting } from './existing.ts';
+import { findAttachments } from './external-networks.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
 import { planPulls } from './pulls.ts';
 import { readStack, type StackRecords } from './records.ts';
@@ -95,8 +97,10 @@ async function* planStack(
       const message = `The stack ${twin} has the same services and images. ${stack} gets new volumes, without its data`;
       yield { type: 'warning', message: `${message}; to update it instead: photoncloud-ctl stack deploy ${twin}` };
     }
-    placed = yield* placePaths(context, relative, { ...facts, desired: confined }, places);
-    return { places: placed.places, taken };
+    const attached = yield* findAttachments(context, { ...facts, desired: confined, named: first.namedNetworks });
+    const pinned = confined.map((one) => withAttachment(one, attached.get(one.name)));
+    placed = yield* placePaths(context, relative, { ...facts, desired: pinned }, places);
+    return { places: placed.places, taken, attached };
   });
   const kept = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...kept]))

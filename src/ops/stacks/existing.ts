@@ -39,7 +39,7 @@ export async function findExisting(context: AgentsContext, facts: ExistingFacts)
 }
 
 /** Returns the answers and the errors by node. */
-async function askAll<T>(
+export async function askAll<T>(
   context: AgentsContext,
   nodes: readonly Node[],
   ask: (agents: Agents, nodeId: string, signal: AbortSignal) => Promise<T>,

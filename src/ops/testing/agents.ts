@@ -12,6 +12,7 @@ import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import { type History, usageByService } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
+import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
 import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { putAs } from './context.ts';
@@ -25,6 +26,7 @@ export interface MemoryNode {
   calls?: InstanceCalls[];
   volumes?: NodeVolume[];
   foreign?: ForeignData[];
+  networks?: ExternalNetwork[];
   system?: OsFacts;
   paths?: (peers: readonly string[]) => PathFacts[];
   /** Ids of pushed images. */
@@ -91,6 +93,10 @@ export class MemoryAgents implements Agents<never> {
 
   async hasProject(nodeId: string, stack: string): Promise<boolean> {
     return (await this.findData(nodeId, { projects: [stack], sources: [], directory: '/' })).length > 0;
+  }
+
+  async externalNetworks(nodeId: string): Promise<ExternalNetwork[]> {
+    return this.#node(nodeId).networks ?? [];
   }
 
   async deleteVolume(nodeId: string, name: string): Promise<void> {

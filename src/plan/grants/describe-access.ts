@@ -88,6 +88,11 @@ function partsOf(access: string): [string, string] {
       ];
     case 'volume':
       return [`the Docker volume ${value}, which the cluster did not create`, 'uses its data, or the directory to which it is bound'];
+    case 'docker_network':
+      return [
+        `the Docker network ${value}, which the cluster did not create`,
+        'reaches all that its containers reach, takes their names and is called by them, without any policy',
+      ];
     case 'data':
       return [`the cluster's volume ${value}`, 'an app with access to the machine trusts it, and so every app that has used it before'];
     case 'name':

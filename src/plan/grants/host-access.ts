@@ -36,6 +36,7 @@ export function hostAccessOf(run: Run): string[] {
     ...(envFile === undefined ? [] : [`read:${normalizePath(envFile)}`]),
     ...devices.map(({ source }) => `device:${normalizePath(source)}`),
     ...(run.device_cgroup_rules ?? []).map((rule) => `device_rule:${rule}`),
+    ...(run.external_networks ?? []).map(({ name }) => `docker_network:${name}`),
     ...gpus.map((gpu) => `gpu:${gpu}`),
     ...(sandbox?.cap_add ?? []).filter((name) => !dockerCapabilities.includes(name)).map((name) => `capability:${name}`),
     ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),

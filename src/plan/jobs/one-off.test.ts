@@ -42,6 +42,11 @@ test('the job is valid, has the image, variables and volumes of its service, and
   for (const one of [job, waiting]) assert.ok(validateRecord('service', one, { unknownFields: 'refuse' }).ok);
 });
 
+test('the job is on the external networks of its service, without its names and its address', () => {
+  const run = { image: 'web:1', external_networks: [{ name: 'proxy', aliases: ['web'], address: '172.23.0.8' }] };
+  assert.deepEqual(jobOf({}, { ...web, run }).run?.external_networks, [{ name: 'proxy' }]);
+});
+
 test('an entrypoint replaces the arguments too, and a command replaces the program of a process', () => {
   const process = { ...web, run: { driver: 'process' as const, command: ['serve'], args: ['-v'] } };
   const jobs = [jobOf({}), jobOf({ entrypoint: ['sh'] }), jobOf({ entrypoint: [], command: ['id'] }), jobOf({ command: ['id'] }, process)];

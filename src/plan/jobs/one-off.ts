@@ -57,6 +57,7 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
       ...(image !== undefined && { image }),
       ...(env && Object.keys(env).length > 0 && { env: { ...run.env, ...env } }),
       ...(run.secrets && { secrets: withoutVariables(run.secrets, Object.keys(env ?? {})) }),
+      ...(run.external_networks && { external_networks: run.external_networks.map(({ name }) => ({ name })) }),
       ...(user !== undefined && { user }),
       ...(workdir !== undefined && { working_dir: workdir }),
       ...(attach && { attached: true }),

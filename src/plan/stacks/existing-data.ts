@@ -73,7 +73,7 @@ export interface Existing {
 export type Answers = ReadonlyMap<string, readonly ForeignData[]>;
 
 const machineOf = ({ machine_id: machine, node_id: id }: Node): string => machine ?? `node ${id}`;
-const machinesOf = (nodes: readonly Node[]): number => new Set(nodes.map(machineOf)).size;
+export const machinesOf = (nodes: readonly Node[]): number => new Set(nodes.map(machineOf)).size;
 const isPath = (source: string | undefined): boolean => source?.startsWith('/') === true;
 /** Returns a constraint to one node, in a spelling that no Compose key produces, so that a later deployment recognizes it. */
 const pinTo = (node: string): string => `${nodeIdLabel} in (${node})`;
@@ -182,7 +182,7 @@ function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFac
 }
 
 /** Returns the services that must run on the same node: they join each other, or share a volume to which one of them writes. */
-function companionsOf(service: Service, { desired }: ExistingFacts): Service[] {
+export function companionsOf(service: Service, { desired }: ExistingFacts): Service[] {
   const needs = ({ run }: Service, other: Service): boolean =>
     run?.join?.service === other.name ||
     dataVolumes(run).some(({ source }) => !isSystemPath(source) && other.run?.volumes?.some((one) => one.source === source));

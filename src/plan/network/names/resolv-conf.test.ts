@@ -137,6 +137,10 @@ test('a container that may change its network gets a file of its own, which it c
   assert.deepEqual(dnsOf(node({ text: current }), { sandbox: { cap_add: ['NET_ADMIN'] } }), { dns: ['10.211.0.1'] });
 });
 
+test("a container on an external network asks Docker's DNS server, which knows the names there", () => {
+  assert.deepEqual(dnsOf(node({ text: current }), { external_networks: [{ name: 'proxy' }] }), { dns: ['10.211.0.1'] });
+});
+
 test('a stopped container with the file of another data directory is replaced; a running one, and one without the file, stay', () => {
   const kinds = (change: Partial<Unit>, run: Run = {}): string[] => {
     const assignments = [assignment('a', { run: { image: 'app:1', ...run } })];

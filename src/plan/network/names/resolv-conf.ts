@@ -74,7 +74,7 @@ export function dnsOf({ names, packetFilter }: Seen, run: Run): Pick<UnitSpec, '
   const { path, text } = packetFilter?.resolvConf ?? {};
   return {
     ...(names && { dns: [names.dns] }),
-    ...(names && path !== undefined && text !== undefined && !hasOwnResolvConf(run) && !hasDnsSettings(run) && { resolvConf: path }),
+    ...(names && path !== undefined && text !== undefined && !hasOwnResolvConf(run) && !needsDockersDns(run) && { resolvConf: path }),
   };
 }
 
@@ -105,9 +105,15 @@ export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
   return [...new Set(assignments.filter(isNameless).map(({ service }) => service))].sort();
 }
 
-/** Checks whether a service has DNS settings, or may write some, as VPN clients do. Docker must then write the file, and relay queries. */
-function hasDnsSettings({ dns = [], dns_options: options = [], dns_search: search = [], network, sandbox }: Run): boolean {
-  return [...dns, ...options, ...search].length > 0 || (network === undefined && sandbox?.cap_add?.includes('NET_ADMIN') === true);
+/**
+ * Checks whether Docker must write the file, and relay queries: the service has DNS settings, or may write some, as VPN clients do; or it
+ * is on an external network, whose names only Docker knows.
+ */
+function needsDockersDns(run: Run): boolean {
+  const { dns = [], dns_options: options = [], dns_search: search = [], external_networks: external = [], network, sandbox } = run;
+  return (
+    [...dns, ...options, ...search, ...external].length > 0 || (network === undefined && sandbox?.cap_add?.includes('NET_ADMIN') === true)
+  );
 }
 
 /** Checks whether the service mounts its own /etc/resolv.conf. */

@@ -1,0 +1,27 @@
+// Asks the nodes which networks of a stack exist in their Docker.
+// Guarantees: writes no record. A user who may not grant learns nothing of them, and keeps the attachments of an operator.
+import type { AgentsContext } from '#ops/core/agents.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
+import { escapeInvisible } from '#plan/grants/describe-access.ts';
+import { type Attachments, decideAttachments, type NetworkFacts, nodesToAsk } from '#plan/stacks/external-networks.ts';
+import { askAll } from './existing.ts';
+
+/** Returns what the services get, and yields what the user must know of it. Throws as `decideAttachments`. */
+export async function* findAttachments(context: AgentsContext, facts: NetworkFacts): AsyncGenerator<MessageEvent, Attachments['attached']> {
+  const { mayGrant, named, present } = facts;
+  const nodes = nodesToAsk(facts);
+  const { answers, errors } = await askAll(context, mayGrant ? nodes : [], (agents, id, signal) => agents.externalNetworks(id, signal));
+  const { attached, notes, warnings } = decideAttachments(facts, answers);
+  const names = [...new Set([...named.values()].flat().map(({ name }) => name))].join(', ');
+  for (const [id, { message }] of errors)
+    warnings.push(
+      `could not ask ${id} whether its Docker has the network ${names}: ${message}. The deployment continues without its answer`,
+    );
+  if (!mayGrant && nodes.length > 0 && present.length === 0)
+    notes.push(
+      `The network ${names} connects only stacks. If containers outside of the cluster use it, ask an operator to deploy the stack`,
+    );
+  for (const message of warnings) yield { type: 'warning', message: escapeInvisible(message) };
+  for (const message of notes) yield { type: 'note', message };
+  return attached;
+}

@@ -23,7 +23,7 @@ function isValid(compose: string, file: string): boolean {
 function findingsOf(file: string): Finding[] {
   const request = { names: [basename(file)], directory: dirname(file), env_files: [], profiles: [] };
   const { bundle } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
-  return convertCompose({ ...composeInputOf(bundle), stack, environment: 'prod' }).findings;
+  return convertCompose({ ...composeInputOf(bundle), stack }).findings;
 }
 
 /** The same for findings that differ only in their paths, numbers and names. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseKey } from '#model/core/keys.ts';
 import { ModelCluster, clusterId, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { planAddresses } from '#plan/network/names/plan.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
@@ -20,7 +21,7 @@ function begin() {
   const store = new MemoryStore(clock).client('controller');
   const applier = new Applier({ store, clock, random: seededRandom(1), log: silentLog, audit: undefined, onOutcome: () => undefined });
   const stored = async (kind: string) => (await store.list('')).kvs.filter(({ key }) => parseKey(clusterId, key)?.kind === kind);
-  return { actions, applier, store, stored, specKey: actions[0]?.specs?.[0]?.key ?? assert.fail() };
+  return { actions, applier, cluster, store, stored, specKey: actions[0]?.specs?.[0]?.key ?? assert.fail() };
 }
 
 test('a new run spec is written once, before all its assignments, in one pass', async () => {
@@ -29,6 +30,13 @@ test('a new run spec is written once, before all its assignments, in one pass', 
   const [specs, assignments] = [await stored('run-spec'), await stored('assignment')];
   assert.deepEqual([specs.map(({ version }) => version), assignments.length], [[1], 100]);
   assert.ok(assignments.every(({ modRevision, value }) => modRevision > (specs[0]?.modRevision ?? 0) && !value.includes('app:1')));
+});
+
+test('the address of a service, which names its networks, is written before its assignments', async () => {
+  const { actions, applier, cluster, stored } = begin();
+  await applier.apply([...actions, ...planAddresses(cluster.snapshot())], fence);
+  const [address = assert.fail()] = await stored('service-address');
+  assert.ok((await stored('assignment')).every(({ modRevision }) => modRevision > address.modRevision));
 });
 
 test('no assignment is written if its run spec could not be written, or was deleted at once', async (t) => {

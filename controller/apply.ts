@@ -56,8 +56,9 @@ export class Applier {
     const desired = new Set(actions.map(nameOf));
     for (const name of this.#backoffs.keys()) if (!desired.has(name)) this.#backoffs.delete(name);
     const due = actions.filter((action) => (this.#backoffs.get(nameOf(action))?.retryAt ?? 0) <= nowMs);
-    // The transactions of one commit have no order, and a sidecar must find the record of a service that is placed.
-    const { targets = [], others = [] } = Object.groupBy(due, ({ kind }) => (kind === 'target_write' ? 'targets' : 'others'));
+    // The transactions of one commit have no order, and a sidecar must find the record and the networks of a service that is placed.
+    const isForSidecars = ({ kind }: ClusterAction): boolean => kind === 'target_write' || kind === 'address_write';
+    const { targets = [], others = [] } = Object.groupBy(due, (action) => (isForSidecars(action) ? 'targets' : 'others'));
     const specs = runSpecWritesOf(others).map(
       (write): ClusterAction => ({ kind: 'spec_write', key: write.key, reason: 'a new assignment names it', writes: [write], guards: [] }),
     );

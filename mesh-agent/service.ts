@@ -6,6 +6,7 @@ import type { Duplex } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { Log, BasePorts } from '#platform/ports.ts';
 import { trafficSettingsOf } from '#model/network/defaults.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { calledName } from '#model/core/address.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
@@ -18,7 +19,8 @@ import {
   type PolicyQuery,
   resolvePolicy,
 } from '#plan/network/policies/mtls-policy.ts';
-import { decideAccess, describeAccess } from '#plan/network/policies/access-policy.ts';
+import { type AccessQuery, decideAccess, describeAccess } from '#plan/network/policies/access-policy.ts';
+import { commonNetwork, networkLookup } from '#plan/network/policies/networks.ts';
 import { anyService, namedSources } from '#plan/network/policies/policy-order.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
 import { AccessLog, type AccessLogMode } from './telemetry/access-log.ts';
@@ -193,7 +195,8 @@ export class MeshService {
   /** Returns how calls from and to this service are secured. */
   pairs(): PairView[] {
     const query = this.#policyQuery();
-    const inbound = [anyService, ...namedSources(query, () => true)].map((source): PairView => {
+    const neighbours = [...this.#ports.discovery.networks().keys()].filter((one) => commonNetwork(query.networksOf, one, query.target));
+    const inbound = [...new Set([anyService, ...namedSources(query, () => true), ...neighbours])].map((source): PairView => {
       const { accepts, rule } = resolvePolicy({ ...query, source });
       const access = decideAccess(query, source === anyService ? undefined : source);
       return {
@@ -359,7 +362,15 @@ export class MeshService {
     return { ...admits(query, caller), access };
   }
 
-  #policyQuery(): Omit<PolicyQuery, 'source'> {
+  /** Waits for the networks of a caller, if it could share one with this service. */
+  async #awaitNetworks(caller: Caller): Promise<void> {
+    const { discovery, limits } = this.#ports;
+    const { name } = this.#config;
+    if (caller.transport !== 'mtls' || caller.source === reservedService || discovery.target(name)?.stack === undefined) return;
+    await discovery.networksKnown(caller.source, name, limits.discoveryMs);
+  }
+
+  #policyQuery(): Omit<PolicyQuery, 'source'> & AccessQuery {
     const { discovery, settings } = this.#ports;
     const { name, cluster, mode } = this.#config;
     const own = discovery.target(name);
@@ -367,6 +378,7 @@ export class MeshService {
       environment: cluster.environment,
       policies: discovery.policies(),
       meshAccess: discovery.meshAccess(),
+      networksOf: networkLookup(discovery.networks()),
       target: name,
       targetService: own ? own.record : 'unknown',
       settings: { ...settings, config: mode },
@@ -462,6 +474,7 @@ export class MeshService {
       sendsPeer: () =>
         protocol === 'http' || (protocol === 'grpc' && (instance.sendsPeer ?? trafficSettingsOf(discovery.target(called) ?? {}).peer_id)),
       check: (caller) => this.#check(caller),
+      awaitRecords: (caller) => this.#awaitNetworks(caller),
       revoked: () => discovery.revoked(),
       hasStore: () => discovery.isLive,
       hasOther: () => discovery.target(called)?.endpoints.some(({ instanceId }) => instanceId !== id) ?? false,

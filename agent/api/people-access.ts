@@ -46,7 +46,7 @@ export class PeopleAccess {
     if (!this.#meta) return undefined;
     const { environment } = this.#meta;
     const query = { environment, policies: [...this.#policies.values()], meshAccess: meshAccessOf(this.#meta), target: service };
-    const { allowed, rule } = decideAccess(query, peopleCaller);
+    const { allowed, rule } = decideAccess({ ...query, networksOf: () => [] }, peopleCaller);
     if (allowed) return undefined;
     const explain = `photoncloud-ctl policy explain ${peopleCaller} ${service}`;
     return `${peopleCaller} may not call ${service}: ${describeAccess(rule)}. To see why: ${explain}`;

@@ -1,36 +1,76 @@
-// Reads the policies of the cluster, for calls that stay in the kernel.
-// Guarantees: an unreadable policy keeps its last valid version. The result is the same object until a record changes.
+// Reads the policies and networks of the cluster, for calls that stay in the kernel.
+// Guarantees: an unreadable record keeps its last valid version. The result is the same object until the cluster's record, a policy or the
+// networks of a service change.
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
+import type { RecordByKind } from '#model/core/kinds.ts';
 import type { CallRules } from '#plan/network/firewall/local-targets.ts';
 import { meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { isSameNetworks, type JoinedNetworks, networkLookup, networksInAddresses } from '#plan/network/policies/networks.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
 
 export class CallRulesReader {
-  readonly #clusterId: string;
-  #read = new Map<string, { kv: KeyValue; policy: MTLSPolicy | undefined }>();
+  readonly #policies: LastValid<'policy'>;
+  readonly #addresses: LastValid<'service-address'>;
+  #networks: JoinedNetworks = new Map();
   #last: { meta: ClusterMeta; rules: CallRules } | undefined;
 
   constructor(clusterId: string) {
-    this.#clusterId = clusterId;
+    this.#policies = new LastValid(clusterId, 'policy');
+    this.#addresses = new LastValid(clusterId, 'service-address');
   }
 
   read(mirror: Pick<Mirror, 'entries'>, meta: ClusterMeta): CallRules {
-    const kvs = [...mirror.entries(prefixOf(this.#clusterId, 'policy'))];
-    const isSame = kvs.length === this.#read.size && kvs.every((kv) => this.#read.get(kv.key)?.kv === kv);
+    const networks = this.#addresses.update(mirror) ? networksInAddresses(this.#addresses.records()) : this.#networks;
+    const isSame = !this.#policies.update(mirror) && (networks === this.#networks || isSameNetworks(networks, this.#networks));
     if (isSame && this.#last?.meta === meta) return this.#last.rules;
-    this.#read = new Map(kvs.map((kv) => [kv.key, { kv, policy: this.#policyOf(kv) }]));
-    const policies = [...this.#read.values()].flatMap(({ policy }) => policy ?? []);
-    const rules = { environment: meta.environment, meshAccess: meshAccessOf(meta), policies, hasUnknown: policies.length < kvs.length };
+    const policies = this.#policies.records();
+    const rules = {
+      environment: meta.environment,
+      meshAccess: meshAccessOf(meta),
+      networksOf: networkLookup(networks),
+      policies,
+      hasUnknown: policies.length < this.#policies.size,
+    };
+    this.#networks = networks;
     this.#last = { meta, rules };
     return rules;
   }
+}
 
-  #policyOf(kv: KeyValue): MTLSPolicy | undefined {
+/** The last valid version of each record of a kind. */
+class LastValid<K extends 'policy' | 'service-address'> {
+  readonly #clusterId: string;
+  readonly #prefix: string;
+  #read = new Map<string, { kv: KeyValue; record: RecordByKind[K] | undefined }>();
+
+  constructor(clusterId: string, kind: K) {
+    this.#clusterId = clusterId;
+    this.#prefix = prefixOf(clusterId, kind);
+  }
+
+  /** Returns the number of records, with those that were never valid. */
+  get size(): number {
+    return this.#read.size;
+  }
+
+  records(): RecordByKind[K][] {
+    return [...this.#read.values()].map(({ record }) => record).filter((record) => record !== undefined);
+  }
+
+  /** Reads the records again, and returns whether any has changed. */
+  update(mirror: Pick<Mirror, 'entries'>): boolean {
+    const kvs = [...mirror.entries(this.#prefix)];
+    if (kvs.length === this.#read.size && kvs.every((kv) => this.#read.get(kv.key)?.kv === kv)) return false;
+    this.#read = new Map(kvs.map((kv) => [kv.key, { kv, record: this.#recordOf(kv) }]));
+    return true;
+  }
+
+  #recordOf(kv: KeyValue): RecordByKind[K] | undefined {
     const previous = this.#read.get(kv.key);
     const parsed = previous?.kv === kv ? undefined : parseEntry(this.#clusterId, kv);
-    return parsed?.ok && parsed.kind === 'policy' ? parsed.entry.record : previous?.policy;
+    return parsed?.ok ? (parsed.entry.record as RecordByKind[K]) : previous?.record;
   }
 }

@@ -1,4 +1,5 @@
-// Follows this node's records in the store: its assignments, orders, ingress table, node and liveness, the cluster's record, grants and policies.
+// Follows this node's records in the store: its assignments, orders, ingress table, node and liveness, the cluster's record, grants,
+// policies and service addresses.
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { retryOnce } from '#platform/exceptions.ts';
@@ -38,6 +39,7 @@ export class NodeRecords implements Part {
       prefixOf(clusterId, 'volume-order', nodeId),
       prefixOf(clusterId, 'grant'),
       prefixOf(clusterId, 'policy'),
+      prefixOf(clusterId, 'service-address'),
       keyOf(clusterId, 'ingress', nodeId),
       keyOf(clusterId, 'node', nodeId),
       keyOf(clusterId, 'cluster'),

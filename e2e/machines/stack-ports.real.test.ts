@@ -137,7 +137,7 @@ test('a container on an internal network reaches its services, and nothing outsi
   await answers('shop-inner', 'db', 3306, 'db');
 });
 
-test('with mTLS and without a default that allows calls, the policies of the stacks decide at every port', async () => {
+test('with mTLS and without a default that allows calls, the networks of the stacks decide at every port', async () => {
   await setMeshAccess('deny');
   await cluster.admin.apply([{ ...policyOf('*', '*', 'strict', true), environment: 'prod' }]);
   await waitFor('a service of another network to be refused', async () => (await greeting('shop-inner', 'mq', 5672)) !== 'queue');

@@ -253,6 +253,9 @@ test('if the record of the cluster is unreadable, calls are denied by default on
   await discovery.open();
   await clock.until(() => discovery.isLive, 10_000, 'the first list');
   assert.equal(discovery.meshAccess(), 'allow');
+  discovery.takeNetworks(new Map([['shop-db', ['shop_default']]]));
+  assert.equal(discovery.meshAccess(), 'deny');
+  discovery.takeNetworks(new Map());
   await putPolicy('allow');
   await clock.until(() => discovery.meshAccess() === 'deny', 10_000, 'the stricter default');
   const meta = { cluster_id: clusterId, environment: 'test', created_at: timestamp(clock.now()) };

@@ -17,6 +17,7 @@ import type { Kind } from '#model/core/kinds.ts';
 import { refusedFrom } from '#plan/certificates/revocation.ts';
 import { type Access, meshAccessOf, statedAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { PolicyTarget } from '#plan/network/policies/mtls-policy.ts';
+import { isSameNetworks, type JoinedNetworks } from '#plan/network/policies/networks.ts';
 import { isSlow, mayAnswer } from '#plan/core/observed-instance.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import { type KnownStore, Records } from './record-watch.ts';
@@ -102,6 +103,9 @@ export class Discovery {
   readonly #handlers = new Set<(service: string | undefined) => void>();
   readonly #waiting = new Set<() => void>();
   #policies: MTLSPolicy[] = [];
+  #networks: JoinedNetworks = new Map();
+  /** Callers that had no network even after a wait. */
+  readonly #outsiders = new Set<string>();
   #meshAccess = meshAccessOf(undefined);
   /** By fingerprint: when the revocation starts, ms since 1970. */
   #refusedFrom = new Map<string, number>();
@@ -144,6 +148,31 @@ export class Discovery {
 
   policies(): readonly MTLSPolicy[] {
     return this.#policies;
+  }
+
+  /** Returns the networks of each service that has any. */
+  networks(): JoinedNetworks {
+    return this.#networks;
+  }
+
+  /** Applies the networks that the addresses of the services name. */
+  takeNetworks(networks: JoinedNetworks): void {
+    if (isSameNetworks(networks, this.#networks)) return;
+    this.#networks = networks;
+    this.#outsiders.clear();
+    this.#meshAccess = this.#readMeshAccess();
+    this.#notify(undefined);
+  }
+
+  /**
+   * Waits up to `waitMs` until a caller and its target have networks: the first call of a new service can arrive before its address. A
+   * caller outside of all stacks waits only once.
+   */
+  async networksKnown(source: string, target: string, waitMs: number): Promise<void> {
+    const isKnown = (): boolean => this.#networks.has(source) && this.#networks.has(target);
+    if (isKnown() || this.#outsiders.has(source)) return;
+    await this.#waitFor(isKnown, waitMs);
+    if (!this.#networks.has(source)) this.#outsiders.add(source);
   }
 
   /** Checks whether calls are allowed if no policy decides. */
@@ -191,7 +220,7 @@ export class Discovery {
     return watched && atPort(this.#targetOf(service, watched), called);
   }
 
-  /** Calls `handler` with the changed service, or with undefined if policies or revocations changed. */
+  /** Calls `handler` with the changed service, or with undefined if policies, networks or revocations changed. */
   onChange(handler: (service: string | undefined) => void): { cancel(): void } {
     // A handler that threw has missed a change: call it again for everything.
     const again = { destroy: () => this.#options.clock.after(notifyAgainMs, () => notified(undefined)) };
@@ -343,8 +372,9 @@ export class Discovery {
 
   #readMeshAccess(): Access {
     const key = keyOf(this.#options.clusterId, 'cluster');
-    // If the default is unreadable, policies show it: if one allows a call, others may be denied.
-    if (this.#base.isBroken(key) && this.#policies.some((one) => statedAccessOf(one) === 'allow')) return 'deny';
+    // If the default is unreadable, networks and policies show it: if one allows a call, others may be denied.
+    if (this.#base.isBroken(key) && (this.#networks.size > 0 || this.#policies.some((one) => statedAccessOf(one) === 'allow')))
+      return 'deny';
     return meshAccessOf(this.#base.get(key)?.record as ClusterMeta | undefined);
   }
 

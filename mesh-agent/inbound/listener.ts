@@ -105,7 +105,7 @@ export class Inbound {
     if (identity) this.#http.leaveOutdated();
   }
 
-  /** Checks all open connections again. Call after a change of policies, revocations or the service's record. */
+  /** Checks all open connections again. Call after a change of policies, networks, revocations or the service's record. */
   recheck(): void {
     for (const connection of this.#connections.all) {
       const { peer } = connection;

@@ -30,6 +30,8 @@ export interface InboundOptions extends BasePorts {
   instance: InstanceConfig;
   identity: Identity | undefined;
   check: (caller: Caller) => PolicyResult;
+  /** Resolves when a refusal of the caller can no longer be due to a late record. */
+  awaitRecords: (caller: Caller) => Promise<void>;
   revoked: () => ReadonlySet<string>;
   /** Whether the service has another instance that accepts calls. */
   hasOther: () => boolean;

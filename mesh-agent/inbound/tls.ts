@@ -51,6 +51,12 @@ export class InboundTls {
     }
     this.#count('reason' in result ? 'refused' : 'ok');
     if ('reason' in result) return refuse(context, connection, result);
+    if (result.deniedBy && !connection.isLeaving) {
+      await context.awaitRecords(result.caller);
+      if (tcp.destroyed) return;
+      const refusal = authorize(context, result);
+      if (refusal) return refuse(context, connection, refusal);
+    }
     // The certificate may have been revoked and replaced during the handshake.
     if (this.presentedRevoked(result)) return this.closeRevoked(connection);
     await serve(result);

@@ -7,6 +7,7 @@ import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
 import { isInServiceRange, type ServiceRange } from '#model/network/service-range.ts';
+import { networksInAddresses } from '#plan/network/policies/networks.ts';
 import type { Discovery } from '#mesh-agent/discovery/discovery.ts';
 import type { Records } from '#mesh-agent/discovery/record-watch.ts';
 import { type ComposeName, ComposeNames, shortNamesOf } from './compose-names.ts';
@@ -140,6 +141,7 @@ export class AddressTable {
     this.#udpPorts = Map.groupBy(udpPorts, ({ service }) => service);
     this.#stacks.clear();
     this.#composeNames = undefined;
+    this.#options.discovery.takeNetworks(networksInAddresses(inUse));
     for (const check of this.#waiting) check();
   }
 }

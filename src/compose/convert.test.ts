@@ -504,14 +504,9 @@ test('in a stack, the UDP ports of ports and expose are reached from other machi
   assert.deepEqual(convert({ 'compose.yaml': yaml }, { stack: 'shop' }).services[0]?.udp_ports, [67, 68, 53]);
 });
 
-test('in a stack, a service without ports gets its policies, and no note', () => {
+test('in a stack, a service without ports gets no note', () => {
   const yaml = 'services:\n  web: { image: web }\n  db: { image: db }\n';
-  const { lines, policies } = convert({ 'compose.yaml': yaml }, { stack: 'shop', environment: 'prod' });
-  assert.deepEqual(lines, []);
-  assert.deepEqual(
-    policies.map(({ policy_id: id }) => id),
-    ['shop-web-to-shop-db', 'shop-db-to-shop-web'],
-  );
+  assert.deepEqual(convert({ 'compose.yaml': yaml }, { stack: 'shop' }).lines, []);
 });
 
 test('restart and deploy.restart_policy decide what is restarted; without them, an app that fails', () => {
@@ -622,26 +617,6 @@ networks: { back: , ${network}: { enable_ipv6: true }, old: { enable_ipv6: false
   );
 });
 
-test('services that share a network may call each other', () => {
-  const yaml = `services:
-  web: { image: a, expose: [1], networks: [front, back] }
-  db: { image: a, expose: [1], networks: [back] }
-  proxy: { image: a, networks: [front] }
-`;
-  const { policies } = convert({ 'compose.yaml': yaml }, { environment: 'prod' });
-  assert.deepEqual(
-    policies.map(({ policy_id: id }) => id),
-    ['web-to-db', 'db-to-web', 'proxy-to-web'],
-  );
-  assert.deepEqual(policies[0], {
-    policy_id: 'web-to-db',
-    environment: 'prod',
-    source_service: 'web',
-    target_service: 'db',
-    access: 'allow',
-  });
-});
-
 test('in a stack, records have its name, and containers reach each other by all names that they have with Docker', () => {
   const yaml = `
 name: other
@@ -652,7 +627,7 @@ services:
   setup: { image: api, command: setup }
 volumes: { data: }
 `;
-  const { lines, policies, services } = convert({ 'compose.yaml': yaml }, { environment: 'prod', stack: 'shop' });
+  const { lines, services } = convert({ 'compose.yaml': yaml }, { stack: 'shop' });
   assert.deepEqual(
     services.map(({ after, after_started: started, aliases, name, ports, stack }) => [stack, name, aliases, ports.tcp, after ?? started]),
     [
@@ -663,7 +638,6 @@ volumes: { data: }
     ],
   );
   assert.equal(services[0]?.run?.volumes?.[0]?.source, 'shop_data');
-  assert.ok(policies.length > 0 && policies.every(({ source_service: source, stack }) => stack === 'shop' && source.startsWith('shop-')));
   const names = lines.filter((line) => /alias|container_name|calls must/.test(line));
   assert.deepEqual(names, ['compose.yaml:6: my_db: the alias web, not a host is ignored: calls must use shop-my-db']);
 

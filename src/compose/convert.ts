@@ -1,13 +1,13 @@
 // Converts compose files to records. Pure: all files are read through `files`.
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a key is refused.
-import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
+import { isCalled } from '#model/network/ports.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/existing-data.ts';
 import type { Attachment, NamedNetwork } from '#plan/stacks/external-networks.ts';
 import type { Place, RelativePath } from '#plan/stacks/paths.ts';
-import { policiesAllowing, isCalled } from '#plan/stacks/policies.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { buildsOf, type ImageBuild } from './build.ts';
 import { checkFields, checkModel } from './check.ts';
@@ -22,7 +22,7 @@ import { type ImageVolumes, withImpliedVolumes } from './implied-volumes.ts';
 import { withJoined } from './joins.ts';
 import { boundDirectoryOf, withConstraints } from './mounts.ts';
 import { withRestartPolicy } from './lifecycle.ts';
-import { serviceNamesOf, composeNetworksOf, recordInStack, type ServiceName } from './names.ts';
+import { serviceNamesOf, recordInStack, type ServiceName } from './names.ts';
 import { attachmentFieldsOf, namedNetworksOf } from './external-networks.ts';
 import { networkFieldsOf } from './networks.ts';
 import { withPorts, withUdpPorts } from './ports.ts';
@@ -54,13 +54,10 @@ export interface ComposeInput {
   stack?: string;
   /** The caller stores the secrets, so they get names that no person can use. */
   isDeployment?: boolean;
-  /** Also create the policies that let the services call each other in a cluster of this environment. */
-  environment?: MTLSPolicy['environment'];
 }
 
 export interface Conversion {
   services: Service[];
-  policies: MTLSPolicy[];
   /** Names of the stack's services that the files have, but whose profiles are not enabled. */
   inactive: readonly string[];
   findings: Finding[];
@@ -107,9 +104,8 @@ export function convertCompose(input: ComposeInput): Conversion {
   const pullPolicies = new Map(drafts.map(({ record, scope }) => [record.name, pullPolicyOf(scope)]));
   const namedNetworks = new Map(drafts.map(({ record, scope }) => [record.name, namedNetworksOf(scope)]));
   const known = { project: own, pullPolicies, namedNetworks, inactive, relative, findings };
-  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], policies: [], builds: [], secrets: [] };
-  const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
-  return { ...known, services, policies, builds, secrets: [...(project?.secrets.values() ?? [])] };
+  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], builds: [], secrets: [] };
+  return { ...known, services, builds, secrets: [...(project?.secrets.values() ?? [])] };
 }
 
 function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeof collectFindings>): Project | undefined {
@@ -290,14 +286,4 @@ function keyText(key: string | undefined, path: string, isWhole: boolean): strin
   if (key === undefined) return path;
   if (key === 'x-photoncloud') return `${key}.${path}`;
   return isWhole && key !== 'deploy' ? key : `${key} (${path})`;
-}
-
-/** Returns the policies that let services of a common network call each other. */
-function policiesOf(drafts: readonly Draft[], services: readonly Service[], environment: MTLSPolicy['environment']): MTLSPolicy[] {
-  const networks = drafts.map(({ scope }) => composeNetworksOf(scope.keys));
-  return services.flatMap((source, at) =>
-    services.flatMap((target, to) =>
-      at !== to && networks[at]?.some((name) => networks[to]?.includes(name)) ? policiesAllowing(source, target, environment) : [],
-    ),
-  );
 }

@@ -50,11 +50,11 @@ describe('a viewer of a stack', () => {
     assert.deepEqual([status, /could not process this input/.test(JSON.stringify(body))], [413, true]);
   });
 
-  test('is refused a small file with thousands of policies, and aliases of a large text', async () => {
+  test('is refused a file with thousands of records, and aliases of a large text', async () => {
     const headers = await api.token(ofShop, 'many');
-    const services = Array.from({ length: 72 }, (_, at) => `a${at}: {image: a}`);
-    const many = await api.call('diffStack', stackOf(`services: {${services.join(', ')}}`), { headers });
-    assert.match(JSON.stringify(many.body), /5184 records/);
+    const quotas = Array.from({ length: 5001 }, (_, at) => ({ kind: 'Quota', stack: `a${at}` }));
+    const many = await api.call('diffDocuments', { sources: [{ file: 'a.json', text: JSON.stringify(quotas) }] }, { headers });
+    assert.match(JSON.stringify(many.body), /5001 records/);
     const text = `x-a: &a ${'a'.repeat(100_000)}\nx-b: [${'*a,'.repeat(1000)}]\nservices: {a: {image: a}}`;
     assert.equal((await api.call('convertBundle', stackOf(text), { headers })).status, 400);
   });

@@ -300,7 +300,7 @@ test('a deployer of a stack claims nothing of another, and keeps what an operato
     assert.equal(await put(service), undefined);
 });
 
-test('the stack of the target decides about a policy, unless both are on one network', async (t) => {
+test('the stack of the target decides about a policy, even if both are on one network', async (t) => {
   const { root, write } = await start(t);
   const put = (one: MTLSPolicy) => write([ofShop('deployer')], key('policy', one.policy_id), one);
   const stack = 'shop';
@@ -312,6 +312,8 @@ test('the stack of the target decides about a policy, unless both are on one net
     policy('*', 'hidden-web', { policy_id: 'shop-all', stack }),
     policy('shop-web', 'hidden-web', { stack, mode: 'disabled' }),
     policy('shop-web', 'hidden-web'),
+    policy('shop-web', 'hidden-web', { stack }),
+    policy('hidden-web', 'shop-web', { stack: 'hidden' }),
     policy('hidden-web', 'hidden-db', { stack: 'hidden' }),
     policy('shop-web', 'shop-db', { policy_id: 'hidden-web-to-hidden-db' }),
     policy('shop-web', 'shop-db', { stack: 'hidden' }),
@@ -320,8 +322,7 @@ test('the stack of the target decides about a policy, unless both are on one net
   for (const own of [
     policy('shop-web', 'shop-db', { stack }),
     policy('*', 'shop-web', { policy_id: 'shop-closed', access: 'deny' }),
-    policy('shop-web', 'hidden-web', { stack }),
-    policy('hidden-web', 'shop-web', { stack: 'hidden' }),
+    policy('hidden-web', 'shop-web'),
   ]) {
     assert.equal(await put(own), undefined);
     assert.equal(await write([ofShop('deployer')], key('policy', own.policy_id)), undefined);
@@ -386,17 +387,20 @@ test('guards and failed transactions reveal nothing, and a write cannot be aimed
   }
 });
 
-test('a deployer of a stack deploys it with the policies of a common network, and the audit has the real name', async (t) => {
+test('a deployer of a stack deploys it on a common network, and the audit has the real name', async (t) => {
   const { as, root } = await start(t);
   const context = as(ofShop('deployer'));
   const web = 'services:\n  web: {image: "app:1", networks: [proxy], volumes: ["data:/data"], expose: [80]}\n';
   const rest = 'networks: {proxy: {external: true}}\nvolumes: {data: {}}\n';
   const { result } = await collect(ops.deployStack(context, stackOf(web + rest)));
-  assert.deepEqual(result.map(({ action, id }) => `${id} ${action}`).sort(), [
-    'hidden-web-to-shop-web created',
-    'shop-web updated',
-    'shop-web-to-hidden-web created',
-  ]);
+  assert.deepEqual(
+    result.map(({ action, id }) => `${id} ${action}`),
+    ['shop-web updated'],
+  );
+  await putAs(root, key('cluster'), { ...(await readValid(root, 'cluster', [])).record, mesh_access: 'deny' });
+  const ruleOf = async (source: string, target: string) => (await ops.explainPolicy(context, { source, target })).access_rule;
+  assert.equal(await ruleOf('hidden-web', 'shop-web'), 'the network proxy');
+  assert.match(await ruleOf('hidden-web', 'hidden-db'), /^mesh_access/);
   assert.deepEqual(new Set((await ops.listAudit(root, {})).map(({ actor }) => actor)), new Set(['eve']));
   const { revision } = await root.store.get(key('cluster'));
   const attack = stackOf(`${web}  evil: {image: "app:1", ports: ["8080:80"]}\n${rest}`);
@@ -406,7 +410,7 @@ test('a deployer of a stack deploys it with the policies of a common network, an
   const { result: deleted } = await collect(ops.deleteStack(context, { stack: 'shop', force: true }));
   assert.deepEqual(
     deleted.map(({ action }) => action),
-    ['deleted', 'deleted', 'deleted'],
+    ['deleted'],
   );
 });
 
@@ -420,13 +424,13 @@ test('no warning or preview of a deployer of a stack takes a service that it can
   const release = (tag: number) =>
     stackOf(`services: {web: {image: "app:${tag}", networks: [proxy], x-photoncloud: {${fields}}}}\nnetworks: {proxy: {external: true}}`);
   await collect(ops.deployStack(as({ role: 'deployer' }), release(1)));
-  await ops.deleteRecords(root, { kind: 'policy', ids: ['shop-web-to-hidden-web'] });
+  await ops.deleteRecords(root, { kind: 'policy', ids: ['shop-web-to-main'] });
   const { result: preview } = await collect(ops.diffStack(context, release(2)));
   assert.doesNotMatch(JSON.stringify(preview.blocked), /no such service/);
   const { result } = await collect(ops.deployStack(context, release(2)));
   assert.deepEqual(
     result.filter(({ action }) => action !== 'unchanged').map(({ action, id, notes = [] }) => [`${id} ${action}`, ...notes]),
-    [['shop-web-to-hidden-web created'], ['shop-web updated']],
+    [['shop-web-to-main created'], ['shop-web updated']],
   );
   const blocked = [
     {

@@ -160,15 +160,8 @@ class PersonStore implements StackView {
     );
   }
 
-  neighboursOf(stack: string): ReturnType<StackView['neighboursOf']> {
-    const person = this.#person;
-    const isHidden = (other: string | undefined): boolean => !roleIn(person, other);
-    const own = { ...person, roles: person.roles.filter((one) => one.stack === stack) };
-    return this.#root.owners.decide(person, (facts) =>
-      stackScopeOf(own, 'viewer', facts)
-        .neighbours()
-        .filter((one) => isHidden(one.stack)),
-    );
+  networksSharedWith(service: string): Promise<string[]> {
+    return this.#root.owners.decide(this.#person, (facts) => stackScopeOf(this.#person, 'viewer', facts).networksSharedWith(service));
   }
 
   /** Checks whether no record below the prefix is hidden. Throws `store_denied` if all are, so that unknown is not taken for absent. */

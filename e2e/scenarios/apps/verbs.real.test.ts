@@ -14,7 +14,7 @@ import { commandOf } from '#e2e/harness/programs.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { startSocketProxy } from '#e2e/harness/socket-proxy.ts';
-import { containers, docker, eventually, instances, startScene } from '#e2e/scenarios/support.ts';
+import { apply, containers, docker, eventually, instances, readRecord, startScene } from '#e2e/scenarios/support.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { systemClock } from '#platform/time/clock.ts';
 
@@ -40,6 +40,7 @@ before(async () => {
   // The usual proxy of the tests denies EXEC.
   const direct = { socketPath: engine.socketPath, agentSocketPath: engine.socketPath } as DockerEngineHandle;
   ({ cluster } = await startScene(direct, { name: 'verbs', nodes: 1, firstHost: 238, environment: 'prod', caddy: false }));
+  await apply(cluster, { kind: 'ClusterMeta', ...(await readRecord(cluster, 'meta')), mesh_access: 'deny' });
   mkdirSync(local('mounted'));
   writeFileSync(local('compose.yaml'), composeFile(local('mounted')));
   await ctl('stack', 'deploy', 'shop', '-c', local('compose.yaml'), '--allow-host-access', '--wait');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { instances, type Scene, startScene } from '#e2e/scenarios/support.ts';
+import { apply, eventually, instances, readRecord, readStore, type Scene, startScene } from '#e2e/scenarios/support.ts';
 
 let scene: Scene;
 
@@ -20,9 +20,9 @@ after(async () => {
   await scene?.engine.stop();
 });
 
-async function deploy(stack: string, services: object): ReturnType<Scene['cluster']['ctl']> {
+async function deploy(stack: string, services: object, rest: object = {}): ReturnType<Scene['cluster']['ctl']> {
   const file = join(scene.cluster.dir, `${stack}.yaml`);
-  await writeFile(file, JSON.stringify({ services }));
+  await writeFile(file, JSON.stringify({ services, ...rest }));
   return scene.cluster.ctl(['stack', 'deploy', stack, '-f', file, '--wait=300s']);
 }
 
@@ -87,4 +87,26 @@ test('a service with restart "no" that fails ends the wait with its exit code', 
   const deployed = await deploy('broken', { once: { ...exits(7), restart: 'no' } });
   assert.equal(deployed.code, 1);
   assert.match(deployed.stdout + deployed.stderr, /not_restarted: the app exited with code 7/);
+});
+
+test('in a cluster that denies calls, the first call of a service succeeds on a common network, and fails on another one', async () => {
+  const { cluster } = scene;
+  await apply(cluster, { kind: 'ClusterMeta', ...(await readRecord(cluster, 'meta')), mesh_access: 'deny' });
+  const healthcheck = { test: ['CMD', '/busybox', 'wget', '-qO-', 'http://127.0.0.1:8080/healthz'] };
+  const callFrom = (network: string): ReturnType<typeof deploy> => {
+    const entrypoint = ['/busybox', 'sh', '-c', '/busybox wget -T 20 -qO- http://net-db:8080/healthz || exit 9'];
+    const caller = { image: benchImage, entrypoint, restart: 'no', depends_on: { db: { condition: 'service_healthy' } } };
+    const services = { db: { ...server, healthcheck, networks: ['back'] }, [network]: { ...caller, networks: [network] } };
+    return deploy('net', services, { networks: { back: {}, front: {} } });
+  };
+  const allowed = await callFrom('back');
+  assert.equal(allowed.code, 0, allowed.stdout + allowed.stderr);
+  await callFrom('front');
+  const endOf = (service: string) =>
+    eventually(cluster, `the end of ${service}`, async () => {
+      const { stdout } = await cluster.ctl(['why', service]);
+      return /the app exited with code (\d+)/.exec(stdout)?.[1];
+    });
+  assert.deepEqual([await endOf('net-back'), await endOf('net-front')], ['0', '9']);
+  assert.deepEqual([...(await readStore(cluster, 'mtls/policies/')).records], []);
 });

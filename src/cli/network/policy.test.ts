@@ -176,4 +176,14 @@ describe('apply', () => {
     const allow = { kind: 'MTLSPolicy', ...pair('p', 'front', 'back'), access: 'allow' };
     assert.deepEqual(await notesOn(front, allow), []);
   });
+
+  it('takes a common network for an allowed call, and warns that a deny with * leaves it open', async () => {
+    await putAs(context, keyOf('demo', 'cluster'), { ...meta, mesh_access: 'deny' });
+    const db = { kind: 'Service', name: 'shop-db', stack: 'shop', protocol: 'tcp', ports: { tcp: 80 }, run: { image: 'x' } };
+    const web = { ...db, name: 'shop-web', upstreams: [{ service: 'shop-db', bind: 9000 }] };
+    assert.deepEqual(await notesOn(web, db), []);
+    assert.deepEqual(await notesOn({ kind: 'MTLSPolicy', ...pair('p', '*', 'shop-db'), access: 'deny' }, db), [
+      "$.access: deny with '*' refuses no call on the network shop_default; for that, name both services",
+    ]);
+  });
 });

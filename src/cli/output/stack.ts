@@ -2,17 +2,11 @@
 import { describeFinding } from '#compose/file/findings.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { PlannedChange } from '#ops/write/change.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
 import type { ServiceState } from '#ops/stacks/state.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
 import { follow } from './result.ts';
 import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from './written.ts';
-
-/** Returns the changes that users see, those of services and grants: policies follow from them. */
-export function servicesIn(changes: readonly PlannedChange[]): PlannedChange[] {
-  return changes.filter(({ kind }) => kind !== 'policy');
-}
 
 /** Prints findings, warnings and errors to stderr, and other progress to stdout. */
 export function printStackEvent(terminal: Terminal, event: StackEvent): void {
@@ -28,7 +22,7 @@ export function printStackEvent(terminal: Terminal, event: StackEvent): void {
     case 'sent':
       return terminal.out(`sent ${event.name} to ${event.node_id}: ${bytesText(event.total_bytes)}\n`);
     case 'planned':
-      return printPlan(terminal, event.changes);
+      return printChanges(terminal, event.changes);
     case 'written':
       // The plan has named all other records.
       printDone(
@@ -45,13 +39,6 @@ export function printStackEvent(terminal: Terminal, event: StackEvent): void {
 /** Prints the addresses at which ready services publish ports. */
 export function printPublished(terminal: Terminal, states: readonly ServiceState[]): void {
   for (const { published, service } of states) if (published) terminal.out(`${service} listens at ${published.join(', ')}\n`);
-}
-
-function printPlan(terminal: Terminal, changes: readonly PlannedChange[]): void {
-  printChanges(terminal, servicesIn(changes));
-  const calls = changes.filter(({ action, kind }) => kind === 'policy' && action !== 'unchanged').length;
-  const policies = calls === 1 ? '1 policy, which lets' : `${calls} policies, which let`;
-  if (calls > 0) terminal.out(`and ${policies} these services call each other\n`);
 }
 
 /**

@@ -89,12 +89,13 @@ function printChange(terminal: Terminal, change: PlannedChange): void {
 }
 
 /** Prints a preview. People see the `shown` changes field by field, then the controller's next actions. */
-export function printPreview(context: Context, preview: Preview, shown = preview.changes): void {
-  printNotes(context.terminal, shown);
+export function printPreview(context: Context, preview: Preview): void {
+  const { changes } = preview;
+  printNotes(context.terminal, changes);
   printResult(context, preview, () => {
-    for (const change of shown) printChange(context.terminal, change);
+    for (const change of changes) printChange(context.terminal, change);
     printRequests(context.terminal.out, preview.host_access);
-    if (shown.some(({ action }) => action !== 'unchanged')) printActions(context, preview);
+    if (changes.some(({ action }) => action !== 'unchanged')) printActions(context, preview);
   });
 }
 

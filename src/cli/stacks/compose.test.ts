@@ -37,8 +37,8 @@ for (const [stack, ports] of Object.entries(stacks)) {
     const names = stack === 'plausible' ? ['compose.yaml', 'compose.override.yaml'] : ['compose.yaml'];
     const machine = { home: '/home/anna', variables: new Map<string, string>(), read: readLocal };
     const { bundle } = packBundle({ names, directory: from, env_files: [], profiles: [] }, machine, undefined);
-    const input = { ...composeInputOf(bundle), environment: 'prod' as const };
-    const { findings, policies, services } = convertCompose(input);
+    const input = composeInputOf(bundle);
+    const { findings, services } = convertCompose(input);
     assert.deepEqual(findings.filter(({ effect }) => effect === 'refused').map(describeFinding), []);
     const declared = services.map((one) => [one.name, declaredPortsOf(one)] as const).filter(([, own]) => own.length > 0);
     assert.deepEqual(Object.fromEntries(declared), ports);
@@ -48,10 +48,7 @@ for (const [stack, ports] of Object.entries(stacks)) {
       services.map(({ ports: own }) => own),
     );
     assert.ok(deployed.every(({ name }) => name.startsWith(`${stack}-`)));
-    const documents = [
-      ...services.map((record) => ({ ...record, kind: 'Service' })),
-      ...policies.map((record) => ({ ...record, kind: 'MTLSPolicy' })),
-    ];
+    const documents = services.map((record) => ({ ...record, kind: 'Service' }));
     assert.equal(parseManifests([{ file: stack, text: JSON.stringify(documents) }], { clusterId: 'prod' }).length, documents.length);
   });
 }
@@ -63,16 +60,18 @@ test('compose convert prints documents for apply, and its findings to stderr', a
     'services:\n  web: { image: "web:$TAG", ports: ["80:8080"], uts: host }\n  job: { image: a, healthcheck: { disable: true }, entrypoint: a }\n',
   );
   const run = (...args: string[]) => runHere(['compose', 'convert', '-f', file, ...args], { env: { TAG: '1' } });
-  const { ended, printed } = run('--environment', 'prod');
+  const { ended, printed } = run();
   assert.equal(await ended, 0);
   assert.match(printed.err, /compose.yaml:2: web: uts is ignored: .*\n.*compose.yaml:3: job: no port is known/);
   const inStack = run('--stack', 'shop');
   assert.equal(await inStack.ended, 0);
+  assert.match(printed.err, /share no network.*add --stack NAME/);
+  assert.doesNotMatch(inStack.printed.err, /share no network/);
   assert.match(inStack.printed.out, /^name: shop-web\n[^]*^stack: shop\n/m);
   const manifests = parseManifests([{ file: 'stdin', text: printed.out }], { clusterId: 'prod' });
   assert.deepEqual(
     manifests.map(({ name }) => name),
-    ['service/web', 'service/job', 'policy/job-to-web'],
+    ['service/web', 'service/job'],
   );
   assert.match(printed.out, /^kind: Service\nname: web\nports:\n {2}tcp: 8080\nprotocol: tcp\n/);
   assert.doesNotMatch(printed.out, /mod_revision|protocol: tcp[^]*protocol: tcp/);

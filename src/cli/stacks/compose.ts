@@ -23,17 +23,11 @@ export function addComposeCommands(program: Command, { env, terminal }: { env: E
   const compose = program.command('compose').description('use compose files');
   composeOptions(compose.command('convert').description('print the records for compose files, for apply; needs no store'))
     .option('--stack <name>', 'print the records of this stack, with the names that stack deploy gives them')
-    .addOption(
-      new Option(
-        '--environment <name>',
-        'also print the policies that let the services call each other in a cluster of this environment',
-      ).choices(['dev', 'stg', 'prod', 'test'] as const),
-    )
-    .runAlone(async ({ environment, stack, ...flags }) => {
+    .runAlone(async ({ stack, ...flags }) => {
       // Loaded on demand: the schema of compose files is large.
       const [{ collectBundle }, { convertBundle }] = await Promise.all([import('./compose-bundle.ts'), import('#ops/stacks/convert.ts')]);
       const bundle = await collectBundle(flags, env, stack);
-      const documents = await followCompose(terminal, convertBundle({}, { bundle, environment, stack }));
+      const documents = await followCompose(terminal, convertBundle({}, { bundle, stack }));
       const { output = 'table' }: GlobalFlags = program.opts();
       if (documents) printResult({ output, terminal }, documents, () => terminal.out(renderData('yaml', documents)));
       return documents ? exitCodes.done : exitCodes.invalid;

@@ -6,13 +6,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { revisionOf } from '#model/apps/revision.ts';
-import type { JobRun, MTLSPolicy, Service, ServiceStatus } from '#model/core/generated.ts';
+import type { JobRun, Service, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf, prefixOf, reportedKeyOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { collectBundle } from './compose-bundle.ts';
 import { localDirectories } from './local-directories.ts';
 import { followCompose } from '#cli/output/stack.ts';
 import { exitCodeOf } from '#cli/output/written.ts';
+import { explainPolicy } from '#ops/network/explain.ts';
 import { deployStack } from '#ops/stacks/deploy.ts';
 import { ctl, ctlWith, type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
@@ -95,7 +96,7 @@ test('deploy writes all records, runs a job until its revision has succeeded, an
       ['shop-web', 'shop', ['shop-setup']],
     ],
   );
-  assert.ok((await list(context, 'policy')).length > 0);
+  assert.deepEqual(await list(context, 'policy'), []);
   for (const name of ['shop-db', 'shop-web']) await becomeReady(context, name);
   await endRun(context, 'succeeded');
   assert.equal(await settle(context, waiting), 0);
@@ -164,15 +165,17 @@ test('a stack that was deleted and is deployed again runs its jobs again, althou
 test('stacks that share a network may call each other, until one of them leaves it or is deleted', async () => {
   const context = await cluster();
   const deployAs = async (stack: string, yaml: string): Promise<void> => assert.equal(await deploy(context, yaml, [], stack), 0);
+  const rulesOf = (...pairs: [string, string][]): Promise<string[]> =>
+    Promise.all(pairs.map(async ([source, target]) => (await explainPolicy(context, { source, target })).access_rule));
   const between = async (): Promise<string[]> =>
-    (await list<MTLSPolicy>(context, 'policy')).map(({ policy_id: id }) => id).filter((id) => id.includes('edge-'));
+    (await rulesOf(['edge-caddy', 'shop-web'], ['shop-web', 'edge-caddy'], ['edge-caddy', 'shop-db'])).filter((rule) =>
+      /network/.test(rule),
+    );
   const joined = 'services: { web: { image: a, networks: [default, proxy] }, db: { image: a } }\nnetworks: { proxy: { external: true } }';
   const edge = 'services: { caddy: { image: a } }\nnetworks: { default: { name: proxy } }';
-  const both = ['edge-caddy-to-shop-web', 'shop-web-to-edge-caddy'];
+  const both = ['the network proxy', 'the network proxy'];
   await deployAs('edge', edge);
   await deployAs('shop', joined);
-  assert.deepEqual(await between(), both);
-  await deployAs('edge', edge);
   assert.deepEqual(await between(), both);
   await deployAs('shop', 'services: { web: { image: a }, db: { image: a } }');
   assert.deepEqual(await between(), []);
@@ -232,32 +235,27 @@ test('a service of the same name that belongs to another stack or to none is nev
       deploy(context, shop.replace('  db:', '  old-db:')),
       (error: Error & { exitCode: number }) => expected.test(error.message) && error.exitCode === 2,
     );
-    assert.deepEqual(await context.store.list(prefixOf('demo', 'policy')).then(({ kvs }) => kvs), []);
+    assert.equal((await context.store.list(prefixOf('demo', 'service'))).kvs.length, 1);
   }
 });
 
-test('services that the file no longer has stay until --prune, and calls that it no longer allows end at once', async () => {
+test('services that the file no longer has stay until --prune', async () => {
   const context = await cluster();
   await deploy(context, shop);
   const small = 'services:\n  web: { image: "web:1", expose: [80], networks: [a] }\n  db: { image: db, expose: [5432], networks: [b] }\n';
-  const policies = async (): Promise<string[]> => (await list<{ policy_id: string }>(context, 'policy')).map(({ policy_id: id }) => id);
   assert.equal(await deploy(context, small), 0);
   assert.match(context.printed.err, /1 service of the stack is not in the compose files any more: shop-setup; to delete them, add --prune/);
   assert.deepEqual(await names(context), ['shop-db', 'shop-setup', 'shop-web']);
-  assert.deepEqual(await policies(), ['shop-setup-to-shop-db', 'shop-setup-to-shop-web']);
   assert.equal(await deploy(context, small, ['--prune']), 0);
   assert.deepEqual(await names(context), ['shop-db', 'shop-web']);
-  assert.deepEqual(await policies(), []);
 });
 
 test('--prune leaves the services of a profile that is not enabled', async () => {
   const context = await cluster();
   const yaml = `services:\n  web: { image: a, expose: [80] }\n  debug: { image: b, expose: [80], profiles: [debug] }\n`;
   await deploy(context, yaml, ['--profile', 'debug']);
-  const policies = await list(context, 'policy');
   assert.equal(await deploy(context, yaml, ['--prune']), 0);
   assert.deepEqual(await names(context), ['shop-debug', 'shop-web']);
-  assert.deepEqual(await list(context, 'policy'), policies);
   assert.equal(context.printed.err, '');
 });
 
@@ -317,7 +315,6 @@ test('delete needs --force, leaves other stacks alone, and says where the data i
   context.printed.out = context.printed.err = '';
   assert.equal(await ctl(context, 'stack', 'delete', 'shop', '--force'), 0);
   assert.deepEqual(await names(context), ['blog-db']);
-  assert.deepEqual(await list(context, 'policy'), []);
   assert.match(context.printed.err, /shop-db\/0 on node-1: shop_data\n.*\n {2}photoncloud-ctl volume delete shop_data --force\n/);
   assert.match(context.printed.err, /Do not delete what other services use too: shop_data on node-1 \(blog-db\/0\)/);
   const data = JSON.parse(context.printed.out) as { kind: string; action: string }[];

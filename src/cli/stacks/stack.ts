@@ -12,7 +12,7 @@ import { withLocalDocker } from '#cli/images/local-docker.ts';
 import type { Ports } from '#cli/core/operations.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { follow, printResult, printTable, progressContext } from '#cli/output/result.ts';
-import { followCompose, printPublished, printStackEvent, servicesIn } from '#cli/output/stack.ts';
+import { followCompose, printPublished, printStackEvent } from '#cli/output/stack.ts';
 import type { Tone } from '#platform/terminal.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 import { exitCodeOf, printPreview } from '#cli/output/written.ts';
@@ -104,7 +104,7 @@ async function preview(context: Context, input: DeployInput, ports: Ports): Prom
   const { terminal } = progressContext(context);
   const result = await followCompose(terminal, context.ops.diffStack(input, ports));
   if (!result) return exitCodes.invalid;
-  printPreview(context, result, servicesIn(result.changes));
+  printPreview(context, result);
   for (const message of result.warnings) printStackEvent(terminal, { type: 'warning', message });
   return exitCodes.done;
 }

@@ -363,7 +363,7 @@ export type OrderStep = 'prepare' | 'copy' | 'final' | 'commit' | 'abort' | 'mar
  */
 export type Aliases = string[];
 /**
- * The networks that a service of a `stack` joins, by the names that Docker Compose gives them. Default: `STACK_default`. Stacks on the same network know the short names and aliases of the services there, and `stack deploy` writes the policies between these.
+ * The networks that a service of a `stack` joins, by the names that Docker Compose gives them. Default: `STACK_default`. Services on a common network may call each other, unless a policy denies exactly that pair. Stacks on the same network know the short names and aliases of the services there.
  *
  * @minItems 1
  * @maxItems 32

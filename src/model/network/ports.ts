@@ -46,6 +46,11 @@ export function hasEveryPort({ kind, mesh_mode: mode, run, stack }: Pick<t.Servi
   return stack !== undefined && kind !== 'job' && mode !== 'none' && run !== undefined && abilitiesOf(run).hasOwnNetwork;
 }
 
+/** Checks whether any call can reach the service. */
+export function isCalled(service: t.Service): boolean {
+  return hasEveryPort(service) || calledProtocolOf(service) !== undefined;
+}
+
 /** Returns the main port of a service, if it has one, and its extra ports. */
 export function declaredPortsOf({
   extra_ports: extra = [],

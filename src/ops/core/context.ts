@@ -1,6 +1,5 @@
 // What every operation gets from its caller, the CLI or an API.
 import type { Clock, Random, Store } from '#platform/ports.ts';
-import type { Service } from '#model/core/generated.ts';
 import type { Person } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { StoreAccessFacts } from '#plan/explain/doctor/facts.ts';
@@ -20,8 +19,8 @@ export interface StoreInspector {
 export interface StackView {
   /** Throws `store_denied` as these writes would, and writes nothing. */
   checkWrites(writes: readonly { key: string; value: string }[]): Promise<void>;
-  /** Returns the services that the store hides, on a network of this stack. No result may have more of them than their policies. */
-  neighboursOf(stack: string): Promise<Service[]>;
+  /** Returns the networks that a service shares with the person's stacks, even if the store hides the service. */
+  networksSharedWith(service: string): Promise<string[]>;
 }
 
 /** One person's access to one cluster. Every operation throws the `store_*` errors of its store. */

@@ -20,6 +20,7 @@ import {
   loginsSecretOf,
   mostDatabasesOfStack,
   newLogin,
+  policyIdOf,
   type Server,
   serverOf,
   sqlNameOf,
@@ -27,7 +28,6 @@ import {
   withDatabases,
 } from '#plan/databases/records.ts';
 import { type Database, requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
-import { policyIdOf } from '#plan/stacks/policies.ts';
 import { checkWritten } from './steps.ts';
 
 /** What the databases of some apps need. The caller writes it, and gives each job a run. */

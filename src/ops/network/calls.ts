@@ -1,11 +1,11 @@
 // Lists the calls of a stack's services, and how the policies treat each.
 import { dependenciesOf } from '#model/apps/defaults.ts';
 import type { MTLSPolicy } from '#model/core/generated.ts';
+import { isCalled } from '#model/network/ports.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { documentKind } from '#ops/store/kinds.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
-import { isCalled } from '#plan/stacks/policies.ts';
 import { type CallExplanation, explainCall } from './explain.ts';
 import { recordIn } from '#plan/core/entries.ts';
 

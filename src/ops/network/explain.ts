@@ -1,7 +1,7 @@
 // Explains how the policies treat a call between two services.
 import { targetSpecOf } from '#model/network/call-target.ts';
 import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
-import { meshModeOf } from '#model/network/defaults.ts';
+import { joinedNetworksOf, meshModeOf } from '#model/network/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { ClusterMeta, Node, Service } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
@@ -9,6 +9,7 @@ import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
 import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
+import { networkLookup, type NetworksOf } from '#plan/network/policies/networks.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
@@ -78,8 +79,8 @@ export async function explainCall(
   const routed = recordIn(derived)?.spec?.has_routes && { has_routes: true };
   const targetService: PolicyTarget = found && (found.ok ? { ...targetSpecOf(found.entry.record), ...routed } : 'unknown');
   const { environment } = meta;
-  const valid = recordsIn(policies);
-  const query = { environment, policies: valid, meshAccess: meshAccessOf(meta), target, targetService };
+  const networksOf = await visibleNetworks(context, { [source]: calling, [target]: found });
+  const query = { environment, policies: recordsIn(policies), meshAccess: meshAccessOf(meta), networksOf, target, targetService };
   const accessFor = (caller: string | undefined): Pick<AccessExplanation, 'access' | 'access_rule'> => {
     const { allowed, rule } = decideAccess(query, caller);
     return { access: allowed ? 'allow' : 'deny', access_rule: describeAccess(rule) };
@@ -121,6 +122,16 @@ export async function explainCall(
     anonymous_openings: openings,
     warnings,
   };
+}
+
+/** Returns the networks of these services; of a hidden one, those that it shares with the user's stacks. */
+async function visibleNetworks({ stackView }: OpContext, services: Record<string, Found<'service'> | undefined>): Promise<NetworksOf> {
+  const networks = new Map<string, readonly string[]>();
+  for (const [name, found] of Object.entries(services)) {
+    const service = recordIn(found);
+    networks.set(name, service ? joinedNetworksOf(service) : ((await stackView?.networksSharedWith(name)) ?? []));
+  }
+  return networkLookup(networks);
 }
 
 function isBridged(service: Service | undefined): service is Service {

@@ -1,6 +1,7 @@
 // Reads the calls that nodes have reported, and suggests policies for them.
 import type { ClusterMeta, MTLSPolicy, ServiceInstance } from '#model/core/generated.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
+import { networkLookup, networksInServices } from '#plan/network/policies/networks.ts';
 import { type Suggestions, suggestPolicies } from '#plan/network/policies/suggested-policies.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
@@ -51,6 +52,7 @@ export async function readSuggestions(
     nowMs: context.clock.now(),
     environment,
     policies,
+    networksOf: networkLookup(networksInServices(recordsIn(services))),
     reports,
     services: new Set(services.map((found) => keyIdsOf(found)[0] ?? '')),
     places: placesOf(instances.filter(({ service }) => meshed.has(service))),

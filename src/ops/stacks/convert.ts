@@ -4,7 +4,7 @@ import type { ComposeInput, Conversion } from '#compose/convert.ts';
 import { groupFindings } from '#compose/file/findings.ts';
 import type { ImageVolumes } from '#compose/implied-volumes.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { secretScopeOf, secretCommand } from '#model/secrets/secrets.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
@@ -21,8 +21,6 @@ export interface ConvertInput {
   bundle: ComposeBundle;
   /** The stack that all services belong to. */
   stack?: string | undefined;
-  /** Also creates the policies that let the services call each other in a cluster of this environment. */
-  environment?: MTLSPolicy['environment'] | undefined;
 }
 
 /**
@@ -31,7 +29,7 @@ export interface ConvertInput {
  */
 export async function* convertRecords(
   context: Pick<OpContext, 'parse' | 'person'>,
-  { bundle, environment, stack }: ConvertInput,
+  { bundle, stack }: ConvertInput,
   running: readonly Service[],
   place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'places' | 'taken'>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
@@ -43,11 +41,10 @@ export async function* convertRecords(
   const input = {
     built: new Set(built.keys()),
     isDeployment: place !== undefined,
-    ...(environment && { environment }),
     ...(stack !== undefined && { stack }),
   };
   const first = await parse(context, 'compose', bundle, input);
-  checkCount(context, first.services.length + first.policies.length);
+  checkCount(context, first.services.length);
   const imageVolumes = volumesByImage(bundle, imagesOf(first), running);
   const whole = await parse(context, 'compose', bundle, { ...input, imageVolumes });
   const placed = place && !hasRefusedKey(whole) && (yield* place(whole));
@@ -78,12 +75,7 @@ export async function* convertBundle(
   context: Partial<OpContext>,
   input: ConvertInput,
 ): AsyncGenerator<FindingEvent | MessageEvent, Record<string, unknown>[]> {
-  const { environment } = input;
-  if (environment !== undefined && !['dev', 'stg', 'prod', 'test'].includes(environment))
-    throw new PhotonError('invalid_argument', `${JSON.stringify(environment)} is not an environment`, {
-      expected: 'dev, stg, prod or test',
-    });
-  const { policies, secrets, services } = yield* convertRecords(context, input, []);
+  const { secrets, services } = yield* convertRecords(context, input, []);
   if (services.some(({ run }) => Object.keys(run?.env ?? {}).length > 0))
     yield {
       type: 'warning',
@@ -92,10 +84,12 @@ export async function* convertBundle(
   if (secrets.length > 0) yield { type: 'warning', message: 'Before you apply the records, create their secrets:' };
   for (const { name, path = '-' } of secrets)
     yield { type: 'warning', message: `  ${secretCommand('create', { scope: secretScopeOf(input.stack), name })} --from-file ${path}` };
-  if (!environment && services.length > 1)
-    yield { type: 'warning', message: 'If your cluster refuses calls without a policy, add --environment ENV to print policies too' };
-  const documents = [...services.map(serviceDocument), ...policies.map((record) => documentOf('policy', { record, modRevision: 0 }))];
-  return documents.map(({ mod_revision: _none, ...document }) => document);
+  if (input.stack === undefined && services.length > 1)
+    yield {
+      type: 'warning',
+      message: 'These services share no network, so their calls may need policies; to avoid that, add --stack NAME',
+    };
+  return services.map(serviceDocument).map(({ mod_revision: _none, ...document }) => document);
 }
 
 /** Returns the document of a service. One without ports needs no protocol either. */

@@ -1,6 +1,5 @@
 // Deploys compose files as a stack: writes their records, starts the jobs that other services wait for, and deletes what is left over.
-// Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to none, except the
-// policies that let other stacks on a common network call this one.
+// Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to none.
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { count } from '#model/core/count.ts';
 import { revisionOf } from '#model/apps/revision.ts';
@@ -13,7 +12,7 @@ import { type Change, plannedOf, grantSubject } from '#ops/write/change.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import { type Preview, previewChanges } from '#ops/write/preview.ts';
 import { planChanges, writeChanges } from '#ops/write/write.ts';
-import { compute, type OpContext } from '#ops/core/context.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { refuseRenames } from '#ops/write/database-guards.ts';
 import { type Provision, planDatabases } from '#ops/databases/provide.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/write/grants.ts';
@@ -35,7 +34,6 @@ import { type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { type DataChoice, twinsOf } from '#plan/stacks/existing-data.ts';
 import { withAttachment } from '#plan/stacks/external-networks.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
-import { policiesBetween } from '#plan/stacks/policies.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { withStoredPin } from '#plan/stacks/pulls.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
@@ -75,7 +73,6 @@ async function* planStack(
   { bundle, dataOn, ignoreDataOn, keepImages, prune, stack }: DeployInput,
 ): AsyncGenerator<StackEvent, StackPlan> {
   await checkExists(context);
-  const { environment } = (await readValid(context, 'cluster', [])).record;
   const present = yield* readStack(context, stack);
   const services = recordsIn(present.services);
   // Without a name, the conversion would create services that belong to no stack.
@@ -83,7 +80,7 @@ async function* planStack(
   let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
   let ofData: LeftFacts | undefined;
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
-  const converted = yield* convertRecords(context, { bundle, stack, environment }, services, async function* (first) {
+  const converted = yield* convertRecords(context, { bundle, stack }, services, async function* (first) {
     const { project, relative, services: desired } = first;
     const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn };
     const readImages = Object.keys(bundle.image_volumes ?? {});
@@ -105,13 +102,10 @@ async function* planStack(
   const kept = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...kept]))
     yield { type: 'warning', message };
-  others.push(...((await context.stackView?.neighboursOf(stack)) ?? []));
   const { secrets, services: protectedServices } = await protectValues(context, stack, converted);
-  const between = await compute(context, () => policiesBetween(converted.services, others, environment));
-  const { apps, contents, jobs, policies: toServers, writeShared } = await planDatabases(context, protectedServices);
+  const { apps, contents, jobs, policies, writeShared } = await planDatabases(context, protectedServices);
   const versions = contents.length === 0 ? [] : await withSecrets(context, (port) => port.versionsOf(contents));
   secrets.push(...contents.map((content, at) => ({ ...content, version: versions[at] ?? '' })));
-  const policies = [...new Map([...converted.policies, ...between, ...toServers].map((one) => [one.policy_id, one])).values()];
   // No compose file has the database servers of the stack.
   const inactive = [...converted.inactive, ...services.filter(isOfDatabase).map(({ name }) => name)];
   const desired = { services: [...apps, ...jobs], policies, inactive };

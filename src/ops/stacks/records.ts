@@ -9,7 +9,6 @@ import { recordIn, keyIdsOf } from '#plan/core/entries.ts';
 /** The valid records of one stack. */
 export interface StackRecords {
   services: Found<'service'>[];
-  /** With those that let other stacks call its services. */
   policies: Found<'policy'>[];
 }
 
@@ -41,9 +40,7 @@ export async function* readStack(context: OpContext, name: string): AsyncGenerat
       };
   }
   const ofStack = (found: Found<'service' | 'policy'>): boolean => stackOf(found) === name;
-  const own = new Set(services.filter(ofStack).map((one) => keyIdsOf(one)[0]));
-  const leadsHere = (found: Found<'policy'>): boolean => stackOf(found) !== undefined && own.has(recordIn(found)?.target_service);
-  return { services: services.filter(ofStack), policies: policies.filter((one) => ofStack(one) || leadsHere(one)) };
+  return { services: services.filter(ofStack), policies: policies.filter(ofStack) };
 }
 
 /** Reads a stack as `readStack` does, but throws `not_found` if there is none. */

@@ -12,7 +12,7 @@ import { readRecords } from '#ops/store/read.ts';
 import { changeBeyondQuota } from '#plan/placement/quotas.ts';
 import { changeBeyondSize } from '#plan/placement/spec-size-limits.ts';
 
-/** In one request to the API. Its checks compare records with each other, and each two services on a network have two policies. */
+/** In one request to the API. Its checks compare records with each other. */
 const mostRecords = 5000;
 
 interface Planned {
@@ -30,7 +30,7 @@ function changedOf(planned: readonly Planned[]): Planned[] {
 export function checkCount({ person }: Pick<OpContext, 'person'>, records: number): void {
   if (!person || records <= mostRecords) return;
   throw new PhotonError('too_large', `the input has ${records} records, and the API takes ${mostRecords} at once; nothing was written`, {
-    next: 'Split it into smaller files, stacks or networks, or use direct access to the store',
+    next: 'Split it into smaller files or stacks, or use direct access to the store',
   });
 }
 

@@ -24,8 +24,9 @@ import { duplicateInstancesWarning } from '#plan/nodes/disconnect.ts';
 import { missingModuleDriver } from '#plan/placement/filters.ts';
 import { describeConflict, settleRoutes } from '#plan/ingress/cluster/routes.ts';
 import { settleStreams, streamClaims } from '#plan/ingress/cluster/streams.ts';
-import { type AccessQuery, decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { type AccessQuery, decideAccess, decideAnonymous, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
+import { networkLookup, networksInServices } from '#plan/network/policies/networks.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import { leftByUpdate } from '#plan/volumes/left-behind.ts';
 import { reservedLocalName, wildcardNote } from '#plan/explain/why/local-names.ts';
@@ -75,9 +76,11 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   const isOfMesh = policies.length + calling.length > 0;
   const all = isOfMesh ? await policiesWith(context, written) : [];
   const known = isOfMesh ? await servicesWith(context, changes) : undefined;
+  const networksOf = networkLookup(networksInServices(known?.values() ?? []));
   for (const change of calling) {
     await context.giveWay?.();
-    if (meta) remarkRefused(context, change, { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta) }, known);
+    if (meta)
+      remarkRefused(context, change, { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta), networksOf }, known);
   }
   for (const change of policies) {
     await context.giveWay?.();
@@ -90,6 +93,9 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
         change.notes.push(`this policy has no effect until the service ${name} exists`);
     if (access !== undefined && source !== peopleCaller && known?.get(target)?.mesh_mode === 'none')
       change.notes.push(`$.access has no effect: ${target} has mesh_mode none, so no sidecar checks its callers`);
+    const open = access === 'deny' && [source, target].includes(anyService) ? [source, target].flatMap(networksOf) : [];
+    if (open.length > 0)
+      change.notes.push(`$.access: deny with '*' refuses no call on the network ${open.join(' or ')}; for that, name both services`);
     if (meta && environment !== meta.environment)
       change.notes.push(`$.environment: a policy for ${environment} has no effect here: this cluster is ${meta.environment}`);
     else if (meta && !mayBeHidden(context, known, target)) {
@@ -165,7 +171,7 @@ function remarkRefused(
 /** Adds a note if a target refuses its callers only because they use no certificates. */
 function remarkAnonymous({ notes }: Change, query: Omit<PolicyQuery, 'source'>): void {
   const { speaks, rule } = resolvePolicy({ ...query, source: anyService });
-  const access = decideAccess(query, undefined);
+  const access = decideAnonymous(query);
   if (query.target === anyService || speaks === 'mtls' || access.allowed) return;
   notes.push(
     `${describeRule(rule)} lets callers of ${query.target} use ${speaks}, which does not identify them: all are refused by ${describeAccess(access.rule)}`,

@@ -163,7 +163,7 @@ function writeRefusal(person: Person, { after, before, key }: Request & { type: 
   const lack = lackOf(person, role);
   const stacks = stacksWith(person, role);
   if (lack === undefined || !rule.changeRefusal || stacks.length === 0) return lack;
-  // A policy for a caller of another stack has an id of that stack.
+  // The id of a policy for a caller of another stack can begin with that stack.
   const isFree = parsed.kind === 'policy' && before === undefined && after !== undefined;
   const limited = { name: person.name, roles: stacks.map((stack) => ({ role, stack })) };
   if (!isFree && !mayRead(limited, { key, value: before }, facts))

@@ -2,8 +2,7 @@
 // Guarantees: a stack keeps what an operator has given it, and takes nothing that another stack has. No refusal names another stack.
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
-import { allowedStacksOf, databasesOn } from '#plan/databases/records.ts';
-import { policyIdOf } from '#plan/stacks/policies.ts';
+import { allowedStacksOf, databasesOn, policyIdOf } from '#plan/databases/records.ts';
 import { type Claim, claimsOf, includesClaim, isRival, stackInName, volumeClaim } from './claims.ts';
 import type { Owners } from './owners.ts';
 
@@ -39,11 +38,10 @@ export class StackScope {
     return this.#claimRefusal(volumeClaim(source)) === undefined;
   }
 
-  /** Returns the services of other stacks that share a network with these stacks. */
-  neighbours(): Service[] {
-    const joined = new Set(this.services().flatMap(joinedNetworksOf));
-    const isShared = (network: string): boolean => joined.has(network) || this.hasStack(stackInName(network));
-    return [...this.#owners.services.values()].filter((one) => !this.hasStack(one.stack) && joinedNetworksOf(one).some(isShared));
+  /** Returns the networks that a service of any stack shares with these stacks. */
+  networksSharedWith(name: string): string[] {
+    const service = this.#owners.services.get(name);
+    return (service ? joinedNetworksOf(service) : []).filter((value) => this.holds({ type: 'network', value }));
   }
 
   /** Returns why these stacks may not have the service; undefined if they may. `before`: as it is stored. */
@@ -77,23 +75,21 @@ export class StackScope {
 
   /**
    * Returns why these stacks may not write a policy. The target's stack decides about a call; the caller's stack can only repeat a
-   * decision, or use a common network.
+   * decision, or call a database server that it may use.
    */
   policyRefusal(policy: MTLSPolicy): string | undefined {
     const { access, source_service: source, stack, target_service: target } = policy;
-    const isOfCaller = stack === this.#owners.stackOf(source, this.#stacks);
-    if (stack !== undefined && !this.hasStack(stack) && !isOfCaller) return `its stack is ${stack}`;
+    if (stack !== undefined && !this.hasStack(stack)) return `its stack is ${stack}`;
     if (!this.#hasPolicyId(policy)) return 'its id must begin with the name of its stack and a hyphen';
     if (this.hasService(target)) return undefined;
     const isRepeated = (other: MTLSPolicy): boolean =>
       (['stack', 'target_service', 'environment', 'access', 'mode', 'mtls_required'] as const).every(
         (field) => other[field] === policy[field],
       ) && this.hasService(other.source_service);
-    // With a stack, it is deleted when its target leaves the network.
-    const isOpen = (): boolean => this.neighbours().some(({ name }) => name === target) || this.#mayUseServer(target);
-    const isShared = stack !== undefined && access === 'allow' && !hasMode(policy) && isOpen();
+    // With a stack, it is deleted when its service no longer has the database.
+    const isShared = stack !== undefined && access === 'allow' && !hasMode(policy) && this.#mayUseServer(target);
     if (this.hasService(source) && (isShared || [...this.#owners.policies.values()].some(isRepeated))) return undefined;
-    return `its target ${target} is outside your stacks, and on no network of them`;
+    return `its target ${target} is outside your stacks`;
   }
 
   #mayUseServer(name: string): boolean {

@@ -79,7 +79,7 @@ function commandOf(run: Run, { command: words, entrypoint }: OneOff): Pick<Run, 
   return { ...(run.command && { command: run.command }), ...(args && { args }) };
 }
 
-/** Copies a service's policies for its one-off job, which may call what the service may call, and nothing else. */
+/** Copies a service's policies for its one-off job. With these and the same networks, it may call exactly what the service may call. */
 export function oneOffPolicies(service: Service, job: Service, policies: readonly MTLSPolicy[]): MTLSPolicy[] {
   return policies
     .filter(({ source_service: source }) => source === service.name)

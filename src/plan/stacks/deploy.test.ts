@@ -17,15 +17,15 @@ const policy = (source: string, target: string): MTLSPolicy => ({
 test('what the compose files no longer have is left over; policies stay for services that do', () => {
   const present: Stack = {
     services: ['web', 'db', 'old', 'debug'].map(service),
-    policies: [policy('web', 'db'), policy('db', 'web'), policy('old', 'db'), policy('debug', 'db')],
+    policies: [policy('web', 'db'), policy('web', 'debug'), policy('old', 'db'), policy('debug', 'db')],
   };
   const desired = { services: ['web', 'db'].map(service), policies: [policy('web', 'db')], inactive: ['debug'] };
   const left = (prune: boolean): string[] => {
     const { policies, services } = leftoversOf(present, desired, { prune });
     return [...services.map(({ name }) => name), ...policies.map(({ policy_id: id }) => id)];
   };
-  assert.deepEqual(left(false), ['old', 'db-to-web']);
-  assert.deepEqual(left(true), ['old', 'db-to-web', 'old-to-db']);
+  assert.deepEqual(left(false), ['old', 'web-to-debug']);
+  assert.deepEqual(left(true), ['old', 'web-to-debug', 'old-to-db']);
 });
 
 test('a job needs a run until its current revision has succeeded', () => {

@@ -1,5 +1,5 @@
 // Decides what `stack deploy` does besides writing records: which records are left over, and which jobs must run.
-// Guarantees: pure. Nothing of another stack is changed, and a policy stays as long as one of its services does.
+// Guarantees: pure. Nothing of another stack is changed, and a service that stays as it is keeps its policies.
 import { revisionOf } from '#model/apps/revision.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
@@ -20,7 +20,7 @@ export interface DesiredStack extends Stack {
 export interface Leftovers {
   /** Services that the compose files no longer have. */
   services: Service[];
-  /** Policies that no remaining service needs. They would allow calls that the compose files no longer allow. */
+  /** Policies for databases that their service no longer has. */
   policies: MTLSPolicy[];
 }
 
@@ -30,9 +30,7 @@ export function leftoversOf(present: Stack, desired: DesiredStack, { prune }: { 
   const ids = new Set(desired.policies.map(({ policy_id: id }) => id));
   const services = present.services.filter(({ name }) => !names.has(name));
   const kept = new Set([...desired.inactive, ...(prune ? [] : services.map(({ name }) => name))]);
-  const policies = present.policies.filter(
-    ({ policy_id: id, source_service: source, target_service: target }) => !ids.has(id) && !kept.has(source) && !kept.has(target),
-  );
+  const policies = present.policies.filter(({ policy_id: id, source_service: source }) => !ids.has(id) && !kept.has(source));
   return { services, policies };
 }
 

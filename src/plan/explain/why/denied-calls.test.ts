@@ -10,7 +10,7 @@ const nowMs = Date.UTC(2026, 11, 1);
 const call = { source: 'web', target: 'db', last_seen: nowMs };
 const reportOf = (node: string) => nextReport(node, undefined, [{ ...call, denied: true }], nowMs) ?? assert.fail();
 
-function findings({ access = '', node = 'node-1', atMs = nowMs }): string[] {
+function findings({ access = '', node = 'node-1', atMs = nowMs, network = '' }): string[] {
   const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z', mesh_access: 'deny' };
   const instance = { instance_id: 'db-0', service: 'db', node_id: 'node-1', ip: '10.0.0.1', port: 5432, state: 'ready' };
   const policy = { policy_id: 'p', environment: 'prod', source_service: 'web', target_service: 'db', access };
@@ -21,6 +21,10 @@ function findings({ access = '', node = 'node-1', atMs = nowMs }): string[] {
     [keyOf('demo', 'calls', node), reportOf(node)],
   ];
   if (access !== '') records.push([keyOf('demo', 'policy', 'p'), policy]);
+  for (const [at, service] of network === '' ? [] : ['web', 'db'].entries()) {
+    const address = `10.211.0.${at + 2}`;
+    records.push([keyOf('demo', 'service-address', address), { address, service, stack: 'shop', networks: [network] }]);
+  }
   const all = records.flatMap(
     ([key, record]) => parseEntry('demo', { key, value: JSON.stringify(record), modRevision: 1, createRevision: 1, lease: '0' }) ?? [],
   );
@@ -30,7 +34,8 @@ function findings({ access = '', node = 'node-1', atMs = nowMs }): string[] {
 
 test('a call that no policy allows needs attention until a policy decides, or until it has ended for hours', () => {
   assert.deepEqual(findings({}), ['service/web: node node-1 has refused calls from web to db: no policy allows them']);
-  for (const change of [{ access: 'allow' }, { access: 'deny' }, { atMs: nowMs + 7 * 3_600_000 }]) assert.deepEqual(findings(change), []);
+  for (const change of [{ access: 'allow' }, { access: 'deny' }, { network: 'back' }, { atMs: nowMs + 7 * 3_600_000 }])
+    assert.deepEqual(findings(change), []);
 });
 
 test('a node reports no refused calls of a service that it does not run', () => {
@@ -41,5 +46,5 @@ test('a refused call is reported at once, also of a known caller, and gets no su
   const allowed = nextReport('node-1', undefined, [call], nowMs);
   assert.equal(nextReport('node-1', allowed, [{ ...call, denied: true }], nowMs)?.calls.length, 2);
   const facts = { nowMs, policies: [], reports: [reportOf('node-1')], services: new Set(['web', 'db']), places: new Map() };
-  assert.deepEqual(suggestPolicies({ ...facts, environment: 'prod' }).policies, []);
+  assert.deepEqual(suggestPolicies({ ...facts, environment: 'prod', networksOf: () => [] }).policies, []);
 });

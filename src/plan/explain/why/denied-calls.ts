@@ -3,6 +3,7 @@
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { decideAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
+import { networkLookup, networksInAddresses } from '#plan/network/policies/networks.ts';
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
 
@@ -17,7 +18,8 @@ export interface DeniedCall {
 export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
   const [meta] = validRecordsOf(all, 'cluster');
   if (!meta) return [];
-  const query = { environment: meta.environment, meshAccess: meshAccessOf(meta), policies: validRecordsOf(all, 'policy') };
+  const networksOf = networkLookup(networksInAddresses(validRecordsOf(all, 'service-address')));
+  const query = { environment: meta.environment, meshAccess: meshAccessOf(meta), networksOf, policies: validRecordsOf(all, 'policy') };
   const services = byId(all, 'service');
   const places = new Set(validRecordsOf(all, 'instance').map(({ node_id: node, service }) => `${node}/${service}`));
   const found = new Map<string, DeniedCall>();

@@ -4,6 +4,8 @@
 import { calledName, type CalledPort } from '#model/core/address.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import type { ForwardAuth } from '#model/ingress/route-options.ts';
+import { joinedNetworksOf } from '#model/network/defaults.ts';
+import { networksInAddresses } from '#plan/network/policies/networks.ts';
 import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { publishedAuth } from '#plan/network/sidecars/call-targets.ts';
@@ -25,6 +27,14 @@ export function authRefusal(tables: ClusterTables, source: string, auth: Forward
   }
   if (source === target) return undefined;
   const policies = [...tables.policies.values()].map(({ record }) => record);
-  const { allowed, rule } = decideAccess({ environment: meta.environment, policies, meshAccess: meshAccessOf(meta), target }, source);
+  const query = { environment: meta.environment, policies, meshAccess: meshAccessOf(meta), target };
+  const { allowed, rule } = decideAccess({ ...query, networksOf: (name) => networksOf(tables, name) }, source);
   return allowed ? undefined : refusal(`${describeAccess(rule)} denies it`);
+}
+
+/** Returns the networks of a service. A new one has no address yet, and an invalid one keeps the networks of its address. */
+function networksOf({ addresses, services }: ClusterTables, name: string): readonly string[] {
+  const service = services.get(name)?.record;
+  if (service) return joinedNetworksOf(service);
+  return networksInAddresses([...addresses.values()].map(({ record }) => record).filter((one) => one.service === name)).get(name) ?? [];
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { maxRecordBytes } from '#model/validation/validate.ts';
+import { planAddresses } from '#plan/network/names/plan.ts';
 import { planCallTargets } from '#plan/network/sidecars/call-targets.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
@@ -230,4 +231,18 @@ test('a large stack takes no space of small ones by adding certificates to its r
     cluster.settle();
   }
   assert.ok(hasSpaceForSmallStack(cluster));
+});
+
+test('forward_auth may ask a service on a common network, also while the record of that service is invalid', () => {
+  const cluster = withIngress();
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), mesh_access: 'deny' });
+  deploy(cluster, 'shop-login', []);
+  for (const name of ['shop-web', 'blog-web'])
+    deploy(cluster, name, [{ host: `${name}.example`, forward_auth: { service: 'shop-login' } }]);
+  const reasons = () => [reasonsOf(cluster, 'shop-web'), reasonsOf(cluster, 'blog-web')];
+  assert.deepEqual(reasons(), [[], ['auth_refused']]);
+  for (const action of planAddresses(cluster.snapshot())) cluster.apply(action);
+  cluster.putText(cluster.key('service', 'shop-login'), 'not JSON');
+  cluster.settle();
+  assert.deepEqual(reasons(), [[], ['auth_refused']]);
 });

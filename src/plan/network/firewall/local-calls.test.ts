@@ -151,7 +151,7 @@ test('without the store the rules stay, but lead to no container that has ended'
 test('the kernel allows no caller that the sidecars refuse, and none for which a policy is strict', () => {
   const callers = (policies: Partial<MTLSPolicy>[], change: Partial<CallRules> = {}, previous: string[] = []) => {
     const whole = policies.map((one, at) => ({ policy_id: `p${at}`, source_service: 'web', target_service: 'db', ...one }));
-    const rules = { environment: 'prod', meshAccess: 'allow', hasUnknown: false, ...change } as const;
+    const rules = { environment: 'prod', meshAccess: 'allow', networksOf: () => [], hasUnknown: false, ...change } as const;
     const all = whole.map((one): MTLSPolicy => ({ ...one, environment: rules.environment }));
     return callersAfter(new Map([['db', previous]]), ['cron', 'db', 'web'], { ...rules, policies: all }).get('db');
   };
@@ -159,6 +159,7 @@ test('the kernel allows no caller that the sidecars refuse, and none for which a
   assert.deepEqual(callers([{ access: 'deny' }]), ['cron']);
   assert.deepEqual(callers([{ access: 'deny' }], { environment: 'dev' }), ['cron']);
   assert.deepEqual(callers([{ access: 'allow', target_service: '*' }], { meshAccess: 'deny' }), ['web']);
+  assert.deepEqual(callers([], { meshAccess: 'deny', networksOf: (name) => (name === 'cron' ? [] : ['back']) }), ['web']);
   assert.deepEqual(callers([{ mode: 'strict', mtls_required: false }]), ['cron']);
   assert.deepEqual(callers([{ access: 'allow', mode: 'disabled', mtls_required: false }], { meshAccess: 'deny' }), []);
   assert.deepEqual(callers([], { hasUnknown: true }, ['web']), ['web']);

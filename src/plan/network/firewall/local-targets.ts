@@ -7,8 +7,8 @@ import type { AccessQuery } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 
-/** The policies of the cluster. */
-export interface CallRules extends Pick<AccessQuery, 'environment' | 'meshAccess' | 'policies'> {
+/** The policies and networks of the cluster. */
+export interface CallRules extends Pick<AccessQuery, 'environment' | 'meshAccess' | 'networksOf' | 'policies'> {
   /** Set if a policy was never readable: it may deny any call. */
   hasUnknown: boolean;
 }

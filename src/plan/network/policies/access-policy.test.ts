@@ -13,7 +13,13 @@ function queryOf(meshAccess: Access, ...rules: string[]): AccessQuery {
     const decides = access === 'strict' ? { mode: 'strict' as const, mtls_required: true } : { access: access as Access };
     return { policy_id: `p${at}`, environment: 'prod', source_service, target_service, updated_at, ...decides };
   });
-  return { environment: 'prod', policies, target: 'back', meshAccess };
+  return { environment: 'prod', policies, target: 'back', meshAccess, networksOf: () => [] };
+}
+
+/** The same in a closed cluster, in which `front` shares a network with `back`, and `other` has another one. */
+function onNetwork(...rules: string[]): AccessQuery {
+  const networks: Record<string, string[]> = { front: ['edge', 'inner'], back: ['data', 'inner'], other: ['edge'] };
+  return { ...queryOf('deny', ...rules), networksOf: (service) => networks[service] ?? [] };
 }
 
 describe('decideAccess', () => {
@@ -66,6 +72,27 @@ describe('decideAccess', () => {
     ['unless a policy denies it', { ...queryOf('deny', '* → back deny'), ...published }, 'ingress', false, 'policy p0 (* → back)'],
     ['without routes, Caddy is refused', queryOf('deny'), 'ingress', false, 'mesh_access deny of the cluster'],
     ['a service needs access to itself', queryOf('deny', 'front → back allow'), 'back', false, 'mesh_access deny of the cluster'],
+
+    ['a common network allows a call', onNetwork(), 'front', true, 'the network inner'],
+    ['also between instances of one service', onNetwork(), 'back', true, 'the network data'],
+    ['a network of a neighbour does not', onNetwork(), 'other', false, 'mesh_access deny of the cluster'],
+    ['a caller without identity is on no network', onNetwork(), anonymous, false, 'mesh_access deny of the cluster'],
+    [
+      'a network wins over each deny with *',
+      onNetwork('* → back deny', 'front → * deny', '* → * deny'),
+      'front',
+      true,
+      'the network inner',
+    ],
+    ['which still refuses other callers', onNetwork('* → back deny', 'other → * allow'), 'other', false, 'policy p0 (* → back)'],
+    [
+      'a deny for the pair wins over a network',
+      onNetwork('front → back deny', '* → back allow'),
+      'front',
+      false,
+      'policy p0 (front → back)',
+    ],
+    ['a pair without access changes nothing there', onNetwork('* → * deny', 'front → back strict'), 'front', true, 'the network inner'],
 
     ['people are allowed by default', queryOf('deny'), 'port-forward', true, 'the role operator'],
     ['unless a policy denies it', queryOf('allow', '* → back deny'), 'port-forward', false, 'policy p0 (* → back)'],

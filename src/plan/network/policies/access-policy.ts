@@ -1,11 +1,12 @@
 // Decides which service may call which, for the callee's sidecar and photoncloud-ctl.
-// Guarantees: the most specific policy with `access` decides, in the same order as for the mode, then one that names both services, then the
-// cluster's `mesh_access`. Routes of a service admit Caddy unless a policy denies it. A caller without an identity could be any service, so
-// it is allowed only if every service is.
+// Guarantees: a policy with `access` for exactly this pair decides, then a common network, then the most specific policy with `access`, in
+// the same order as for the mode, then one that names both services, then the cluster's `mesh_access`. Routes of a service admit Caddy
+// unless a policy denies it. A caller without an identity could be any service, so it is allowed only if every service is.
 // People are allowed unless a policy denies it: their role could also change the policies.
 import type { TargetSpec } from '#model/network/call-target.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
+import { commonNetwork, type NetworksOf } from './networks.ts';
 import {
   anyService,
   type DecidingPolicy,
@@ -18,16 +19,25 @@ import {
 
 export type Access = NonNullable<ClusterMeta['mesh_access']>;
 
-/** The input of `decideAccess`. */
-export interface AccessQuery extends PolicyScope {
+/** The input of `decideAnonymous`. */
+export interface AnonymousQuery extends PolicyScope {
   /** The cluster's default. */
   meshAccess: Access;
   /** The target's record, if it is known. */
   targetService?: Pick<TargetSpec, 'has_routes'> | 'unknown' | undefined;
 }
 
+/** The input of `decideAccess`. */
+export interface AccessQuery extends AnonymousQuery {
+  networksOf: NetworksOf;
+}
+
 /** The rule that decided. */
-export type AccessRule = DecidingPolicy | { from: 'routes' | 'role' } | { from: 'mesh_access'; access: Access };
+export type AccessRule =
+  | DecidingPolicy
+  | { from: 'network'; network: string }
+  | { from: 'routes' | 'role' }
+  | { from: 'mesh_access'; access: Access };
 
 /** Whether a call is allowed, and the rule that decides it. */
 export interface AccessDecision {
@@ -44,8 +54,18 @@ export function meshAccessOf(meta: Pick<ClusterMeta, 'mesh_access'> | undefined)
 
 /** Decides whether a caller may call the target. `source`: the service in its certificate; undefined if it has no identity. */
 export function decideAccess(query: AccessQuery, source: string | undefined): AccessDecision {
-  const decision = decide(query, source ?? anyService);
-  if (source !== undefined || !decision.allowed) return decision;
+  if (source === undefined) return decideAnonymous(query);
+  const network = commonNetwork(query.networksOf, source, query.target);
+  if (network === undefined) return decide(query, source);
+  // A `deny` with `*` closes a service to the rest of the cluster, and must not break its stack.
+  const policy = mostSpecific(query, source, hasAccess);
+  return policy && namesBoth(policy) ? decisionOf(policy) : { allowed: true, rule: { from: 'network', network } };
+}
+
+/** Decides whether a caller without an identity may call the target. It is on no network. */
+export function decideAnonymous(query: AnonymousQuery): AccessDecision {
+  const decision = decide(query, anyService);
+  if (!decision.allowed) return decision;
   const services = namedSources(query, ({ access }) => access === 'deny').filter((name) => name !== peopleCaller);
   const refused = services.map((name) => decide(query, name));
   return refused.find(({ allowed }) => !allowed) ?? decision;
@@ -56,6 +76,8 @@ export function describeAccess(rule: AccessRule): string {
   switch (rule.from) {
     case 'policy':
       return describePolicy(rule);
+    case 'network':
+      return `the network ${rule.network}`;
     case 'routes':
       return 'the routes of the service';
     case 'role':
@@ -66,17 +88,25 @@ export function describeAccess(rule: AccessRule): string {
 }
 
 /** Returns the access that a policy states. Without `access`, it allows the call if it names both services, and else states none. */
-export function statedAccessOf({ access, source_service: source, target_service: target }: MTLSPolicy): Access | undefined {
-  return access ?? (source === anyService || target === anyService ? undefined : 'allow');
+export function statedAccessOf(policy: MTLSPolicy): Access | undefined {
+  return policy.access ?? (namesBoth(policy) ? 'allow' : undefined);
 }
 
-function decide(query: AccessQuery, source: string): AccessDecision {
+function decide(query: AnonymousQuery, source: string): AccessDecision {
   // Even a wide `deny` wins over a policy that only implies its access.
   const policy = mostSpecific(query, source, hasAccess) ?? mostSpecific(query, source, statesAccess);
-  if (policy) return { allowed: statedAccessOf(policy) === 'allow', rule: decidingPolicy(policy) };
+  if (policy) return decisionOf(policy);
   if (query.meshAccess === 'deny' && source === reservedService && isPublished(query)) return { allowed: true, rule: { from: 'routes' } };
   if (query.meshAccess === 'deny' && source === peopleCaller) return { allowed: true, rule: { from: 'role' } };
   return { allowed: query.meshAccess === 'allow', rule: { from: 'mesh_access', access: query.meshAccess } };
+}
+
+function decisionOf(policy: MTLSPolicy): AccessDecision {
+  return { allowed: statedAccessOf(policy) === 'allow', rule: decidingPolicy(policy) };
+}
+
+function namesBoth({ source_service: source, target_service: target }: MTLSPolicy): boolean {
+  return source !== anyService && target !== anyService;
 }
 
 function hasAccess(policy: MTLSPolicy): policy is AccessPolicy {
@@ -87,6 +117,6 @@ function statesAccess(policy: MTLSPolicy): policy is MTLSPolicy {
   return statedAccessOf(policy) !== undefined;
 }
 
-function isPublished({ targetService }: AccessQuery): boolean {
+function isPublished({ targetService }: AnonymousQuery): boolean {
   return typeof targetService === 'object' && targetService.has_routes === true;
 }

@@ -3,7 +3,7 @@
 // if both read the same records and neither overrides its mode. Callers pass an unreadable Service as 'unknown', never as undefined.
 import type { TargetSpec } from '#model/network/call-target.ts';
 import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
-import { decideAccess, type AccessQuery } from './access-policy.ts';
+import { type AnonymousQuery, decideAnonymous } from './access-policy.ts';
 import { anyService, type DecidingPolicy, decidingPolicy, describePolicy, mostSpecific, namedSources } from './policy-order.ts';
 
 /** How a connection is secured: certificates of both sides, of the callee only, or no TLS. */
@@ -26,7 +26,7 @@ export interface ModeSettings {
 export type PolicyTarget = Pick<TargetSpec, 'mtls_required' | 'mesh_mode' | 'has_routes'> | 'unknown' | undefined;
 
 /** The input of `resolvePolicy`. */
-export interface PolicyQuery extends AccessQuery {
+export interface PolicyQuery extends AnonymousQuery {
   /** The calling service, or `*` for a caller without an identity. */
   source: string;
   targetService: PolicyTarget;
@@ -81,7 +81,7 @@ export function resolvePolicy(query: PolicyQuery): Resolution {
   if (targetService?.mtls_required) return fill(rowOfMode.mtls, environment, { from: 'service_flag' });
   const standard = standardOf(environment, settings);
   // With less, no caller would have an identity, and the target's sidecar would refuse all.
-  const needsIdentity = standard.speaks !== 'mtls' && targetService?.mesh_mode !== 'none' && !decideAccess(query, undefined).allowed;
+  const needsIdentity = standard.speaks !== 'mtls' && targetService?.mesh_mode !== 'none' && !decideAnonymous(query).allowed;
   return needsIdentity ? fill(rowOfMode.mtls, environment, { from: 'access' }) : standard;
 }
 

@@ -66,6 +66,7 @@ describe('suggested policies', () => {
     nowMs: now,
     environment: 'prod',
     policies: [],
+    networksOf: () => [],
     reports,
     services: new Set(['front', 'back', 'db']),
     places: new Map([['back', new Set(['n1'])]]),
@@ -76,6 +77,11 @@ describe('suggested policies', () => {
       ({ policy: { source_service: source, target_service: target }, nodes }) => `${source} → ${target} ${nodes.join()}`,
     );
 
+  it('leave out the calls on a common network', () => {
+    const reports = [report('n1', [call('front', 'back'), call('back', 'db')])];
+    assert.deepEqual(suggested(facts(reports, { networksOf: (service) => (service === 'front' ? [] : ['data']) })), ['front → back n1']);
+  });
+
   it('allow exactly the calls that were seen, and name the nodes that saw them', () => {
     const seen = facts([
       report('n2', [call('front', 'back'), call('ingress', 'front')]),
@@ -84,7 +90,7 @@ describe('suggested policies', () => {
     assert.deepEqual(suggested(seen), ['front → back n1,n2', 'back → db n1', 'ingress → front n2']);
     const policies = suggestPolicies(seen).policies.map((one) => one.policy);
     const allowed = (source: string, target: string): boolean =>
-      decideAccess({ environment: 'prod', policies, meshAccess: 'deny', target }, source).allowed;
+      decideAccess({ environment: 'prod', policies, meshAccess: 'deny', networksOf: () => [], target }, source).allowed;
     assert.deepEqual(
       ['front', 'back', 'db', 'ingress']
         .flatMap((source) => ['front', 'back', 'db'].map((target) => allowed(source, target) && `${source} ${target}`))

@@ -1,7 +1,7 @@
 // Random policies, and a second, minimal implementation of their order: filter, filter, sort, first.
 import fc from '#model/testing/fast-check.ts';
 import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
-import type { AccessQuery } from '#plan/network/policies/access-policy.ts';
+import type { AccessQuery, AnonymousQuery } from '#plan/network/policies/access-policy.ts';
 import type { Resolution } from '#plan/network/policies/mtls-policy.ts';
 
 export const serviceNames = ['a', 'b', 't', 'u'] as const;
@@ -10,6 +10,7 @@ const orAny = fc.constantFrom('*', ...serviceNames);
 const environment = fc.constantFrom<Environment[]>('dev', 'stg', 'prod', 'test');
 const access = fc.constantFrom<('allow' | 'deny')[]>('allow', 'deny');
 const times = ['2026-01-01T00:00:00Z', '2026-01-01T01:00:00+01:00', '2026-01-02T00:00:00.5Z', '2025-12-31T23:59:59Z'];
+const networks = fc.dictionary(name, fc.subarray(['m', 'n']));
 const policies = fc
   .uniqueArray(
     fc.record(
@@ -36,12 +37,13 @@ export const accessQueries: fc.Arbitrary<AccessQuery & { source: string }> = fc.
   environment,
   policies,
   meshAccess: access,
+  networksOf: networks.map((joined) => (service: string) => joined[service] ?? []),
   source: name,
   target: name,
 });
 
 /** Returns the policy with this field that decides for a pair. */
-export function firstPolicy(query: AccessQuery, source: string, field: 'mode' | 'access'): MTLSPolicy | undefined {
+export function firstPolicy(query: AnonymousQuery, source: string, field: 'mode' | 'access'): MTLSPolicy | undefined {
   const mine = query.policies.filter((one) => one.environment === query.environment && one[field] !== undefined);
   const pairs = [
     [source, query.target],
@@ -59,10 +61,12 @@ export function firstPolicy(query: AccessQuery, source: string, field: 'mode' | 
 export function mayCall(query: AccessQuery, source: string): boolean {
   const isPair = (one: MTLSPolicy): boolean =>
     one.environment === query.environment && one.source_service === source && one.target_service === query.target;
+  const isNeighbour = query.networksOf(source).some((network) => query.networksOf(query.target).includes(network));
+  if (isNeighbour && !query.policies.some((one) => isPair(one) && one.access !== undefined)) return true;
   return (firstPolicy(query, source, 'access')?.access ?? (query.policies.some(isPair) ? 'allow' : query.meshAccess)) === 'allow';
 }
 
 /** Checks whether any caller may call the target, also one that no policy names. */
-export function isOpen(query: AccessQuery): boolean {
-  return [...serviceNames, 'unnamed'].every((source) => mayCall(query, source));
+export function isOpen(query: AnonymousQuery): boolean {
+  return [...serviceNames, 'unnamed'].every((source) => mayCall({ ...query, networksOf: () => [] }, source));
 }

@@ -61,14 +61,38 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['entrypoint: ""', { command: [''] }],
   ['command: []', {}],
   ['command: a && b', { args: ['a'] }],
-  ['environment: { A: 1, B: true, C: "", HOME_TOWN: , NONE: }', { env: { A: '1', B: 'true', C: '', HOME_TOWN: 'Bonn' } }],
-  ['environment: [A=b=c, HOME_TOWN, NONE]', { env: { A: 'b=c', HOME_TOWN: 'Bonn' } }],
+  [
+    'environment: { A: 1, B: true, C: "", HOME_TOWN: , NONE: }',
+    { env: { A: '1', B: 'true', C: '', HOME_TOWN: 'Bonn' }, unset_env: ['NONE'] },
+  ],
+  ['environment: [A=b=c, HOME_TOWN, NONE]', { env: { A: 'b=c', HOME_TOWN: 'Bonn' }, unset_env: ['NONE'] }],
   ['env_file: a.env\nenvironment: [B=3]', { env: { A: '1', B: '3' } }],
-  ['env_file: [{ path: none.env, required: false }, a.env]\nenvironment: [A]', { env: { B: '2' } }],
+  ['env_file: [{ path: none.env, required: false }, a.env]\nenvironment: [A]', { env: { B: '2' }, unset_env: ['A'] }],
   ['environment: [PORT=4000]', { env: { PORT: '4000' } }],
   ['user: "1000:1000"\nworking_dir: /srv\ngroup_add: [video, 44]', { user: '1000:1000', working_dir: '/srv', group_add: ['video', '44'] }],
   ['init: true\nread_only: "true"', { init: true, sandbox: { read_only_root: true } }],
   ['stop_signal: SIGINT\nstop_grace_period: 1m30s', { stop_signal: 'SIGINT', stop_timeout_s: 90 }],
+  ['device_cgroup_rules: ["c 188:* rmw"]', { device_cgroup_rules: ['c 188:* rmw'] }],
+  [
+    'volumes: ["/srv/a:/a:z", "/srv/b:/b:ro,Z", { type: bind, source: /srv/c, target: /c, bind: { selinux: Z } }]',
+    {
+      volumes: [
+        { source: '/srv/a', target: '/a', relabel: 'shared' },
+        { source: '/srv/b', target: '/b', read_only: true, relabel: 'private' },
+        { source: '/srv/c', target: '/c', relabel: 'private' },
+      ],
+    },
+  ],
+  [
+    'volumes: ["named:/a:Z", "/etc/localtime:/etc/localtime:ro,z"]',
+    {
+      volumes: [
+        { source: 'other', target: '/a' },
+        { source: '/etc/localtime', target: '/etc/localtime', read_only: true },
+      ],
+    },
+  ],
+  ['post_start: []', {}],
   ['shm_size: 64m', { shm_bytes: 67_108_864 }],
   ['shm_size: 1048576', { shm_bytes: 1_048_576 }],
   [
@@ -140,16 +164,25 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['healthcheck: { test: [NONE] }', {}, { health: { type: 'none' } }],
   ['healthcheck: { disable: false }', {}, { health: { type: 'image' } }],
   [
-    'healthcheck: { test: a | b, interval: 1m, timeout: 500ms, retries: 5, start_period: 2s }',
+    'healthcheck: { test: a | b, interval: 1m, timeout: 500ms, retries: 5, start_period: 2s, start_interval: 1s }',
     {},
-    { health: { command: ['/bin/sh', '-c', 'a | b'], interval_s: 60, timeout_s: 0.5, start_period_s: 2, unhealthy_after: 5 } },
+    {
+      health: {
+        command: ['/bin/sh', '-c', 'a | b'],
+        interval_s: 60,
+        timeout_s: 0.5,
+        start_period_s: 2,
+        start_interval_s: 1,
+        unhealthy_after: 5,
+      },
+    },
   ],
-  ['healthcheck: { test: [CMD-SHELL, a b] }', {}, { health: { command: ['/bin/sh', '-c', 'a b'] } }],
-  ['healthcheck: { test: [CMD, a, b] }', {}, { health: { command: ['a', 'b'] } }],
+  ['healthcheck: { test: [CMD-SHELL, a b] }', {}, { health: { command: ['/bin/sh', '-c', 'a b'], interval_s: 30 } }],
+  ['healthcheck: { test: [CMD, a, b] }', {}, { health: { command: ['a', 'b'], interval_s: 30 } }],
   [
     'healthcheck: { test: [CMD, wget, "http://web:80/"] }',
     { extra_hosts: { web: '127.0.0.1' } },
-    { health: { command: ['wget', 'http://web:80/'] } },
+    { health: { command: ['wget', 'http://web:80/'], interval_s: 30 } },
   ],
   [
     'cpus: 0.5\nmem_limit: 1g\npids_limit: 100',
@@ -188,7 +221,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['stop_signal: winch', { stop_signal: 'SIGWINCH' }],
   ['stop_signal: "37"', { stop_signal: 'SIGRTMIN+3' }],
   ['stop_signal: "63"', { stop_signal: 'SIGRTMAX-1' }],
-  ['healthcheck: { test: [CMD-SHELL, a, b] }', {}, { health: { command: ['/bin/sh', '-c', 'a', 'b'] } }],
+  ['healthcheck: { test: [CMD-SHELL, a, b] }', {}, { health: { command: ['/bin/sh', '-c', 'a', 'b'], interval_s: 30 } }],
   ['tty: true\nstdin_open: true\nipc: host', { tty: true, stdin_open: true, ipc: 'host' }],
   ['dns: 10.0.0.1\ndns_search: lan\ndns_opt: ["timeout:1"]', { dns: ['10.0.0.1'], dns_search: ['lan'], dns_options: ['timeout:1'] }],
   ['cpu_shares: 5\ncpuset: 0-1\nmem_reservation: 8m', { cpu_shares: 5, cpuset: '0-1', memory_reservation_bytes: 8_388_608 }],
@@ -222,7 +255,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ['network_mode: none\nports: ["80:80"]', { network: 'none' }, { mesh_mode: 'none', ports: {} }],
   ['runtime: nvidia\nenvironment: ["NVIDIA_VISIBLE_DEVICES=0,2"]', { env: { NVIDIA_VISIBLE_DEVICES: '0,2' }, gpus: ['0', '2'] }],
   ['runtime: nvidia\ngpus: [{ device_ids: ["1"] }]', { gpus: ['1'] }],
-  ['healthcheck: { test: [CMD, a], retries: 120 }', {}, { health: { command: ['a'], unhealthy_after: 120 } }],
+  ['healthcheck: { test: [CMD, a], retries: 120 }', {}, { health: { command: ['a'], interval_s: 30, unhealthy_after: 120 } }],
   ['x-mine: { a: 1 }', {}],
 ];
 
@@ -277,7 +310,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['volumes_from: ["container:x"]', /volumes_from is refused: container:x is not a service/],
   ['volumes_from: [web]', /volumes_from is refused: web takes its volumes from this service/],
   ['volumes: ["nothing:/cache"]', /the volume nothing is refused/],
-  ['volumes: ["data:/a:z"]', /the mode z of \/a is ignored/],
+  ['volumes: ["/mnt:/a:rshared"]', /the mode rshared of \/a is ignored/],
   ['volumes: [{ type: volume, source: data, target: /a, volume: { subpath: b } }]', /subpath is refused/],
   ['configs: [nothing]', /configs.nothing is refused/],
   ['secrets: [nothing]', /secrets.nothing is refused: it is not in the top-level secrets/],
@@ -471,14 +504,9 @@ test('in a stack, the UDP ports of ports and expose are reached from other machi
   assert.deepEqual(convert({ 'compose.yaml': yaml }, { stack: 'shop' }).services[0]?.udp_ports, [67, 68, 53]);
 });
 
-test('in a stack, a service without ports gets its policies, and no note', () => {
+test('in a stack, a service without ports gets no note', () => {
   const yaml = 'services:\n  web: { image: web }\n  db: { image: db }\n';
-  const { lines, policies } = convert({ 'compose.yaml': yaml }, { stack: 'shop', environment: 'prod' });
-  assert.deepEqual(lines, []);
-  assert.deepEqual(
-    policies.map(({ policy_id: id }) => id),
-    ['shop-web-to-shop-db', 'shop-db-to-shop-web'],
-  );
+  assert.deepEqual(convert({ 'compose.yaml': yaml }, { stack: 'shop' }).lines, []);
 });
 
 test('restart and deploy.restart_policy decide what is restarted; without them, an app that fails', () => {
@@ -598,26 +626,6 @@ test('an ipv4_address is kept in a stack, and a fixed address that cannot work i
   assert.equal(outcome('ipv6_address: "fd00::5"', '{}', 'shop'), 'refused');
 });
 
-test('services that share a network may call each other', () => {
-  const yaml = `services:
-  web: { image: a, expose: [1], networks: [front, back] }
-  db: { image: a, expose: [1], networks: [back] }
-  proxy: { image: a, networks: [front] }
-`;
-  const { policies } = convert({ 'compose.yaml': yaml }, { environment: 'prod' });
-  assert.deepEqual(
-    policies.map(({ policy_id: id }) => id),
-    ['web-to-db', 'db-to-web', 'proxy-to-web'],
-  );
-  assert.deepEqual(policies[0], {
-    policy_id: 'web-to-db',
-    environment: 'prod',
-    source_service: 'web',
-    target_service: 'db',
-    access: 'allow',
-  });
-});
-
 test('in a stack, records have its name, and containers reach each other by all names that they have with Docker', () => {
   const yaml = `
 name: other
@@ -628,7 +636,7 @@ services:
   setup: { image: api, command: setup }
 volumes: { data: }
 `;
-  const { lines, policies, services } = convert({ 'compose.yaml': yaml }, { environment: 'prod', stack: 'shop' });
+  const { lines, services } = convert({ 'compose.yaml': yaml }, { stack: 'shop' });
   assert.deepEqual(
     services.map(({ after, after_started: started, aliases, name, ports, stack }) => [stack, name, aliases, ports.tcp, after ?? started]),
     [
@@ -639,7 +647,6 @@ volumes: { data: }
     ],
   );
   assert.equal(services[0]?.run?.volumes?.[0]?.source, 'shop_data');
-  assert.ok(policies.length > 0 && policies.every(({ source_service: source, stack }) => stack === 'shop' && source.startsWith('shop-')));
   const names = lines.filter((line) => /alias|container_name|calls must/.test(line));
   assert.deepEqual(names, ['compose.yaml:6: my_db: the alias web, not a host is ignored: calls must use shop-my-db']);
 

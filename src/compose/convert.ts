@@ -1,12 +1,13 @@
 // Converts compose files to records. Pure: all files are read through `files`.
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a key is refused.
-import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import type { Service } from '#model/core/generated.ts';
 import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
+import { isCalled } from '#model/network/ports.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/existing-data.ts';
+import type { Attachment, NamedNetwork } from '#plan/stacks/external-networks.ts';
 import type { Place, RelativePath } from '#plan/stacks/paths.ts';
-import { policiesAllowing, isCalled } from '#plan/stacks/policies.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { buildsOf, type ImageBuild } from './build.ts';
 import { checkFields, checkModel } from './check.ts';
@@ -16,11 +17,13 @@ import { collectFindings, type Finding, type Report, sortFindings } from './file
 import { overlay, type Variables } from './file/interpolate.ts';
 import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, itemsOf, type Part, textOf, withFields } from './file/part.ts';
+import { asHook, ownerOfHook, withPreStartJobs } from './hooks.ts';
 import { type ImageVolumes, withImpliedVolumes } from './implied-volumes.ts';
 import { withJoined } from './joins.ts';
 import { boundDirectoryOf, withConstraints } from './mounts.ts';
 import { withRestartPolicy } from './lifecycle.ts';
-import { serviceNamesOf, composeNetworksOf, recordInStack, type ServiceName } from './names.ts';
+import { serviceNamesOf, recordInStack, type ServiceName } from './names.ts';
+import { attachmentFieldsOf, namedNetworksOf } from './external-networks.ts';
 import { networkFieldsOf } from './networks.ts';
 import { withPorts, withUdpPorts } from './ports.ts';
 import type { GivenSecret, Piece, Project, Scope } from './scope.ts';
@@ -41,6 +44,8 @@ export interface ComposeInput {
   places?: ReadonlyMap<string, Place>;
   /** The existing data of services, by the name of their record. */
   taken?: ReadonlyMap<string, Taken>;
+  /** The networks of Docker that services are attached to, by the name of their record. */
+  attached?: ReadonlyMap<string, Attachment>;
   /** By image. One without an entry declares none. */
   imageVolumes?: ReadonlyMap<string, ImageVolumes>;
   /** Names of the images that were built. */
@@ -49,13 +54,10 @@ export interface ComposeInput {
   stack?: string;
   /** The caller stores the secrets, so they get names that no person can use. */
   isDeployment?: boolean;
-  /** Also create the policies that let the services call each other in a cluster of this environment. */
-  environment?: MTLSPolicy['environment'];
 }
 
 export interface Conversion {
   services: Service[];
-  policies: MTLSPolicy[];
   /** Names of the stack's services that the files have, but whose profiles are not enabled. */
   inactive: readonly string[];
   findings: Finding[];
@@ -65,6 +67,8 @@ export interface Conversion {
   project: ComposeProject;
   /** By the name of the record. */
   pullPolicies: ReadonlyMap<string, PullPolicy | undefined>;
+  /** By the name of the record. */
+  namedNetworks: ReadonlyMap<string, NamedNetwork[]>;
   /** `run.secrets` names them without a version. Its other names are those of existing secrets. */
   secrets: GivenSecret[];
 }
@@ -98,10 +102,10 @@ export function convertCompose(input: ComposeInput): Conversion {
   const { directory = '/', ownName = '' } = project ?? {};
   const own = { name: ownName, directory, services: names };
   const pullPolicies = new Map(drafts.map(({ record, scope }) => [record.name, pullPolicyOf(scope)]));
-  const known = { project: own, pullPolicies, inactive, relative, findings };
-  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], policies: [], builds: [], secrets: [] };
-  const policies = input.environment ? policiesOf(drafts, services, input.environment) : [];
-  return { ...known, services, policies, builds, secrets: [...(project?.secrets.values() ?? [])] };
+  const namedNetworks = new Map(drafts.map(({ record, scope }) => [record.name, namedNetworksOf(scope)]));
+  const known = { project: own, pullPolicies, namedNetworks, inactive, relative, findings };
+  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], builds: [], secrets: [] };
+  return { ...known, services, builds, secrets: [...(project?.secrets.values() ?? [])] };
 }
 
 function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeof collectFindings>): Project | undefined {
@@ -115,10 +119,11 @@ function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeo
   const ownName = own.toLowerCase().replaceAll(/^[^a-z0-9]+|[^a-z0-9_-]/g, '') || 'default';
   const name = input.stack ?? ownName;
   const variables = overlay(new Map([['COMPOSE_PROJECT_NAME', name]]), known);
-  const all = loader.load({ ...application, variables });
+  const loaded = loader.load({ ...application, variables });
   const enabled = new Set([...profiles, ...(known.get('COMPOSE_PROFILES') ?? '').split(',')].filter(Boolean));
+  if (!checkModel(withProfiles(loaded, enabled), report)) return undefined;
+  const all = withPreStartJobs(loaded, name);
   const model = withProfiles(all, enabled);
-  if (!checkModel(model, report)) return undefined;
   const services = fieldsOf(fieldsOf(model).get('services'));
   // A file that could not be read has no services either.
   if (services.size === 0 && !findings.some(({ effect }) => effect === 'refused'))
@@ -142,6 +147,7 @@ function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeo
     secrets: new Map(),
     isDeployment: input.isDeployment === true,
     places: input.places,
+    attached: input.attached ?? new Map(),
     names: serviceNamesOf(services, { all: declared, stack }, report),
     inactive: others.map((service) => recordInStack(stack ?? '', service, declared)),
     jobs: new Set(jobs.map(([job]) => job)),
@@ -192,18 +198,30 @@ function draftsOf(project: Project, { imageVolumes = new Map(), taken }: Compose
     const pieces = piecesOf(scope);
     const origins = new Map(pieces.flatMap(({ piece, ...from }) => fieldsIn(piece).map((field) => [field, from] as const)));
     const record = join([networkFieldsOf(scope), ...pieces.map(({ piece }) => piece)]);
-    return { scope, origins, record };
+    return { scope, origins, record: join([record, attachmentFieldsOf(record, scope)]) };
   });
   const backup = backupOfStack(project.model, report);
   const finished = drafts.map((draft) => {
     const { record, scope } = draft;
     const whole = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
     const name = project.names.get(scope.service) ?? { record: '', aliases: [] };
-    const own = finish(withExisting(whole, taken?.get(name.record)), name, scope);
+    // A hook has the anonymous volumes that its service has taken from Docker Compose.
+    const ofOwner = taken?.get(ownerRecordOf(scope) ?? '');
+    const own = finish(withExisting(withExisting(whole, taken?.get(name.record)), ofOwner), name, scope);
     return { ...draft, record: backup && own.kind !== 'job' ? { ...own, backup: { ...backup, ...own.backup } } : own };
   });
   const records = finished.map(({ record }) => record);
-  return finished.map((draft) => ({ ...draft, record: withJoined(draft.record, records) }));
+  return finished.map((draft) => {
+    const [record, owner] = [withJoined(draft.record, records), ownerRecordOf(draft.scope)];
+    if (owner === undefined) return { ...draft, record };
+    const group = finished.flatMap((one) => (one.record.name === owner || ownerRecordOf(one.scope) === owner ? one.record : []));
+    return { ...draft, record: asHook(record, owner, group) };
+  });
+}
+
+/** Returns the record of the service whose `pre_start` has this job. */
+function ownerRecordOf({ keys, project }: Scope): string | undefined {
+  return project.names.get(ownerOfHook(keys) ?? '')?.record;
 }
 
 /** Returns the backup settings at the top of the file (`x-photoncloud.backup`), which apply to each service. */
@@ -272,14 +290,4 @@ function keyText(key: string | undefined, path: string, isWhole: boolean): strin
   if (key === undefined) return path;
   if (key === 'x-photoncloud') return `${key}.${path}`;
   return isWhole && key !== 'deploy' ? key : `${key} (${path})`;
-}
-
-/** Returns the policies that let services of a common network call each other. */
-function policiesOf(drafts: readonly Draft[], services: readonly Service[], environment: MTLSPolicy['environment']): MTLSPolicy[] {
-  const networks = drafts.map(({ scope }) => composeNetworksOf(scope.keys));
-  return services.flatMap((source, at) =>
-    services.flatMap((target, to) =>
-      at !== to && networks[at]?.some((name) => networks[to]?.includes(name)) ? policiesAllowing(source, target, environment) : [],
-    ),
-  );
 }

@@ -1,4 +1,5 @@
 // Converts the networks of a compose service to fields of its record.
+import type { Attachment } from '#plan/stacks/external-networks.ts';
 import { fieldsOf, isOn, type Part, textOf } from './file/part.ts';
 import { composeNetworksOf } from './names.ts';
 import type { Piece, Scope } from './scope.ts';
@@ -9,30 +10,33 @@ export function networkFieldsOf(scope: Scope): Piece {
   const fixed = fixedAddressesOf(scope);
   const declared = fieldsOf(fieldsOf(project.model).get('networks'));
   const joined = composeNetworksOf(keys);
-  const has = (option: string) => (name: string) => isOn(fieldsOf(declared.get(name)).get(option));
+  const hasIpv6 = (key: string): boolean =>
+    isOn(fieldsOf(declared.get(key)).get('enable_ipv6')) || !!attachedNetworkOf(key, scope)?.has_ipv6;
   const names = [...new Set(joined.map((key) => dockerName(key, declared.get(key), project.name)))].sort();
   const isDefault = project.stack === undefined || names.join() === `${project.stack}_default`;
   return {
     ...(!isDefault && { networks: names }),
     ...(fixed.length > 0 && { fixed_addresses: Object.fromEntries(fixed) }),
-    run: { ...(joined.some(has('enable_ipv6')) && { ipv6: true }), ...(isInternal({ keys, project }) && { internal: true }) },
+    run: { ...(joined.some(hasIpv6) && { ipv6: true }), ...(isInternal(scope) && { internal: true }) },
   };
 }
 
 /** Returns the `ipv4_address` of the service by network, and refuses a fixed address that it cannot have. */
-function fixedAddressesOf({ keys, project, report }: Scope): [network: string, address: string][] {
+function fixedAddressesOf(scope: Scope): [network: string, address: string][] {
+  const { keys, project, report } = scope;
   const declared = fieldsOf(fieldsOf(project.model).get('networks'));
   return [...fieldsOf(keys.get('networks'))].flatMap(([key, options]): [string, string][] => {
     const [four, six] = ['ipv4_address', 'ipv6_address'].map((name) => fieldsOf(options).get(name));
     if (six && textOf(six)) report('refused', six, 'networks.ipv6_address', 'only IPv4 addresses can be fixed; remove it');
     const [address, driver] = [textOf(four), textOf(fieldsOf(declared.get(key)).get('driver'))];
-    if (!four || address === '') return [];
-    const isOnLan = ['macvlan', 'ipvlan'].includes(driver) && !isOn(fieldsOf(declared.get(key)).get('external'));
-    const refusal = isOnLan
-      ? `a stack creates no ${driver} network; create it with docker network create, and mark it external: true`
-      : project.stack === undefined
-        ? 'only a service of a stack can have a fixed address; add --stack'
-        : undefined;
+    // On a network of Docker, the container has the address itself.
+    if (!four || address === '' || attachedNetworkOf(key, scope)) return [];
+    const refusal =
+      ['macvlan', 'ipvlan'].includes(driver) && !isOn(fieldsOf(declared.get(key)).get('external'))
+        ? `a stack creates no ${driver} network; create it with docker network create, and mark it external: true`
+        : project.stack === undefined
+          ? 'only a service of a stack can have a fixed address; add --stack'
+          : undefined;
     const note = `the stack's services reach it at ${address}, and get its calls from there; the app must listen on 0.0.0.0`;
     report(refusal ? 'refused' : 'note', four, 'networks.ipv4_address', refusal ?? note);
     return refusal ? [] : [[dockerName(key, declared.get(key), project.name), address]];
@@ -40,12 +44,20 @@ function fixedAddressesOf({ keys, project, report }: Scope): [network: string, a
 }
 
 /** Checks whether all networks of a service are `internal`. */
-export function isInternal({ keys, project }: Pick<Scope, 'keys' | 'project'>): boolean {
-  const declared = fieldsOf(fieldsOf(project.model).get('networks'));
-  return !keys.has('network_mode') && composeNetworksOf(keys).every((name) => isOn(fieldsOf(declared.get(name)).get('internal')));
+export function isInternal(scope: Scope): boolean {
+  const declared = fieldsOf(fieldsOf(scope.project.model).get('networks'));
+  const isIt = (key: string): boolean => isOn(fieldsOf(declared.get(key)).get('internal')) || !!attachedNetworkOf(key, scope)?.is_internal;
+  return !scope.keys.has('network_mode') && composeNetworksOf(scope.keys).every(isIt);
 }
 
-function dockerName(key: string, network: Part | undefined, project: string): string {
+/** Returns the network of Docker behind a key of the service's `networks`; undefined if the service is not attached to one. */
+export function attachedNetworkOf(key: string, { project, service }: Scope): Attachment['networks'][number] | undefined {
+  const name = dockerName(key, fieldsOf(fieldsOf(project.model).get('networks')).get(key), project.name);
+  return project.attached.get(project.names.get(service)?.record ?? '')?.networks.find((one) => one.name === name);
+}
+
+/** Returns the name that Docker Compose gives a network. */
+export function dockerName(key: string, network: Part | undefined, project: string): string {
   const options = fieldsOf(network);
   const external = options.get('external');
   return textOf(options.get('name')) || textOf(fieldsOf(external).get('name')) || (isOn(external) ? key : `${project}_${key}`);

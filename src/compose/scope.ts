@@ -1,11 +1,12 @@
 // Defines the input and the result of the rules that convert the keys of a service, and parses common values for them.
 import { parseBytes } from '#model/core/bytes.ts';
 import type { Run, Service } from '#model/core/generated.ts';
+import type { Attachment } from '#plan/stacks/external-networks.ts';
 import type { Place, RelativePath } from '#plan/stacks/paths.ts';
 import type { Effect } from './file/findings.ts';
 import type { Variables } from './file/interpolate.ts';
 import type { Files } from './file/load.ts';
-import { type Fields, type Part, textOf } from './file/part.ts';
+import { type Fields, fieldsOf, type Part, textOf } from './file/part.ts';
 import type { ServiceName } from './names.ts';
 import { isObject } from '#model/core/json.ts';
 
@@ -41,6 +42,7 @@ export interface Project {
   /** As in `ComposeInput`. */
   isDeployment: boolean;
   places: ReadonlyMap<string, Place> | undefined;
+  attached: ReadonlyMap<string, Attachment>;
   /** Of the first compose file. */
   directory: string;
   /** Services that others wait for until they have ended. */
@@ -74,6 +76,12 @@ export function joinPieces(a: unknown, b: unknown): unknown {
 /** Merges the run specs that several entries of a key produce. */
 export function joinRuns(runs: readonly Run[]): Piece {
   return { run: runs.reduce((all, run) => joinPieces(all, run) as Run, {}) };
+}
+
+/** Returns the variables of `environment` that have a value: their own, or else that of the project. */
+export function variablesOf(part: Part | undefined, { variables }: Project): Record<string, string> {
+  const entries = [...fieldsOf(part)].map(([name, value]) => [name, value.value === null ? variables.get(name) : textOf(value)]);
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined)) as Record<string, string>;
 }
 
 const secondsByUnit = new Map(Object.entries({ ns: 1e-9, us: 1e-6, µs: 1e-6, ms: 0.001, s: 1, m: 60, h: 3600 }));

@@ -30,20 +30,45 @@ const orderLabel = 'photoncloud.order';
 /** The limits that a container was created without. */
 const withoutLimitsLabel = 'photoncloud.without-limits';
 
+/** Has the external networks of a container as JSON. Each start attaches them: before API 1.44, a creation takes only one network. */
+const networksLabel = 'photoncloud.networks';
+
 export const resolvConfTarget = '/etc/resolv.conf';
 const nanoCpusPerMillicore = 1_000_000;
 /** The engine rejects less than a hundredth of a CPU. */
 const leastMillicores = 10;
 const tmpfsBytes = 67_108_864;
 
-/** Returns a network name with cluster, node and service, so that two agents never share one. Ids have no `_`, so names are unique. */
+/**
+ * Returns a network name with cluster, node and service, so that two agents never share one. Ids have no `_`, so names are unique. It sorts
+ * before external networks, because Docker gives a container's default route to the first name.
+ */
 export function networkName(cluster: string, node: string, service: string): string {
-  return shortened(`pc_${cluster}_${node}_${service}`, 120);
+  return shortened(`0-pc_${cluster}_${node}_${service}`, 120);
 }
 
 export function labelsOf(labels: Record<string, string> | undefined): UnitLabels {
   const of = (name: keyof UnitLabels): string => labels?.[labelNames[name]] ?? '';
   return { cluster: of('cluster'), node: of('node'), service: of('service'), instance: of('instance'), revision: of('revision') };
+}
+
+/** An external network of a container, with all its names there. */
+export type Attached = NonNullable<Run['external_networks']>[number] & { aliases: string[] };
+
+/** Returns the external networks of a container with these labels. */
+export function attachedOf(labels: Record<string, string>): Attached[] {
+  return JSON.parse(labels[networksLabel] || '[]') as Attached[];
+}
+
+/** Returns the label for `attachedOf`. Without networks it is empty: otherwise the container would have that of its image. */
+function networksLabelOf({ external_networks: networks = [], hostname }: ContainerOptions): Record<string, string> {
+  const attached = networks.map((one): Attached => ({ ...one, aliases: [...new Set([one.aliases ?? [], hostname ?? []].flat())] }));
+  return { [networksLabel]: attached.length === 0 ? '' : JSON.stringify(attached) };
+}
+
+/** Returns the sysctls. A container on two networks does not forward: the others there could send through it, as its service. */
+function sysctlsOf({ external_networks: networks, sysctls }: ContainerOptions): [string, string][] {
+  return Object.entries({ ...(networks && { 'net.ipv4.ip_forward': '0' }), ...sysctls });
 }
 
 function mount(source: string, target: string, readOnly: boolean): MountSettings {
@@ -106,6 +131,7 @@ function optionsOf({ devices = [], extra_hosts = {}, gpus = [], group_add = [], 
       PathInContainer: target,
       CgroupPermissions: permissions,
     })),
+    ...(limits.device_cgroup_rules && { DeviceCgroupRules: limits.device_cgroup_rules }),
     DeviceRequests: gpus.length === 0 ? [] : [{ DeviceIDs: gpus, Capabilities: [['gpu']] }],
     ExtraHosts: Object.entries(extra_hosts).map(([name, address]) => `${name}:${address}`),
     GroupAdd: group_add,
@@ -156,11 +182,12 @@ function hasConfinedCalls({ container, sandbox: { capAdd, unconfined } }: UnitSp
 /** If NVIDIA's runtime is Docker's default, it gives a container the GPUs that this variable names, also if the image sets it. */
 const gpusVariable = 'NVIDIA_VISIBLE_DEVICES';
 
-function envOf(env: Record<string, string>, { gpus = [], privileged }: ContainerOptions): string[] {
-  const lines = Object.entries(env).map(([key, value]) => `${key}=${value}`);
+function envOf(env: Record<string, string>, { gpus = [], privileged, unset_env: unset = [] }: ContainerOptions): string[] {
+  // A name without a value removes the variable of the image.
+  const lines = [...unset.filter((key) => !Object.hasOwn(env, key)), ...Object.entries(env).map(([key, value]) => `${key}=${value}`)];
   // It has every device anyway.
   if (privileged) return lines;
-  return [...lines.filter((line) => !line.startsWith(`${gpusVariable}=`)), `${gpusVariable}=${gpus.join(',') || 'void'}`];
+  return [...lines.filter((line) => line.split('=', 1)[0] !== gpusVariable), `${gpusVariable}=${gpus.join(',') || 'void'}`];
 }
 
 /** Directories in memory. A read-only container gets a writable /tmp, unless it mounts its own. */
@@ -185,38 +212,22 @@ function bindingsOf({ publications = [], publish, publishExtra = [] }: UnitSpec)
 }
 
 const nanosPerMs = 1_000_000;
-/** Each check starts a process in the container, which takes the engine about 100 ms of processor time. */
-const leastStartIntervalMs = 1000;
-
-/** A started app waits at most this long for its first check. It is Docker's default for `start_interval`. */
-const mostStartIntervalMs = 5000;
-const dockerRetries = 3;
 
 /**
  * Returns the health check of a container; undefined if neither the service nor the image has one. `hasStartInterval`: the engine can check
- * more often until the first pass. Others make the first check after a whole interval, for which Docker's default is half a minute.
+ * more often until the first pass.
  */
 export function healthcheckOf(check: UnitCheck, ofImage: HealthConfig | undefined, hasStartInterval: boolean): HealthConfig | undefined {
-  const { command, intervalMs, retries } = check;
-  const [interval, timeout, startPeriod] = [intervalMs * nanosPerMs, check.timeoutMs * nanosPerMs, check.startPeriodMs * nanosPerMs];
-  const early = Math.min(intervalMs, mostStartIntervalMs, Math.max(leastStartIntervalMs, intervalMs / 10)) * nanosPerMs;
-  const start = { StartInterval: ofImage?.StartInterval || early };
-  if (command) {
-    const own = { Test: ['CMD', ...command], Interval: interval, Timeout: timeout, Retries: retries, StartPeriod: startPeriod };
-    return { ...own, ...(hasStartInterval ? start : shortInterval(interval, retries)) };
-  }
-  // The engine takes all other fields from the image.
-  if (!ofImage?.Test?.length) return undefined;
-  return {
-    StartPeriod: ofImage.StartPeriod || startPeriod,
-    ...(hasStartInterval ? start : shortInterval(ofImage.Interval || interval, ofImage.Retries || dockerRetries)),
+  const { command, retries } = check;
+  const nanos = (ms: number): number => Math.round(ms * nanosPerMs);
+  const start = {
+    StartPeriod: ofImage?.StartPeriod || nanos(check.startPeriodMs),
+    ...(hasStartInterval && { StartInterval: ofImage?.StartInterval || nanos(check.startIntervalMs) }),
   };
-}
-
-/** Replaces a long interval by a short one with more retries: the first check runs sooner, and an app may fail for as long as before. */
-function shortInterval(interval: number, retries: number): HealthConfig {
-  const most = mostStartIntervalMs * nanosPerMs;
-  return interval <= most ? { Interval: interval } : { Interval: most, Retries: Math.ceil((retries * interval) / most) };
+  if (command)
+    return { Test: ['CMD', ...command], Interval: nanos(check.intervalMs), Timeout: nanos(check.timeoutMs), Retries: retries, ...start };
+  // The engine takes all other fields from the image.
+  return ofImage?.Test?.length ? start : undefined;
 }
 
 interface Circumstances {
@@ -260,7 +271,7 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
   const resolvConf = readsFiles ? spec.resolvConf : undefined;
   const servers = [...(dns ?? []), ...(container.dns ?? [])];
   const ports = bindingsOf(spec);
-  const sysctls = Object.entries(container.sysctls ?? {});
+  const sysctls = sysctlsOf(container);
   const ofInterface = sysctls.filter(([name]) => network && circumstances.hasEndpointSysctls && interfaceSysctl.test(name));
   const endpoint = {
     Aliases: [spec.labels.instance],
@@ -275,8 +286,8 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
     ...(container.tty && { Tty: true }),
     ...(container.stdin_open && { OpenStdin: true }),
     ...(container.attached && { OpenStdin: true, StdinOnce: true }),
-    Labels: { ...container.labels, ...labels, ...orderLabelsOf(spec) },
-    Env: envOf({ ...spec.env, ...secretEnv }, container),
+    Labels: { ...container.labels, ...labels, ...networksLabelOf(container), ...orderLabelsOf(spec) },
+    Env: envOf({ ...spec.env, ...secretEnv, ...spec.hookEnv }, container),
     // Without a signal, the engine uses that of the image.
     ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),
     ...(healthcheck && { Healthcheck: healthcheck }),
@@ -319,7 +330,8 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
       ...(network ? { NetworkMode: network } : {}),
       ...(container.join?.network && { NetworkMode: `container:${spec.joined}` }),
       ...(container.join?.pid && { PidMode: `container:${spec.joined}` }),
-      ...(servers.length > 0 && resolvConf === undefined ? { Dns: servers } : {}),
+      // Also with the mounted file: apps such as nginx ask Docker's own server, which forwards to these.
+      ...(servers.length > 0 ? { Dns: servers } : {}),
     },
     ...(network ? { NetworkingConfig: { EndpointsConfig: { [network]: endpoint } } } : {}),
   };

@@ -10,7 +10,7 @@ import { canReadPrivateFiles, type EngineInfo, hasUsualSeccomp, missingLimits } 
 import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import type { FileMount } from '#plan/core/unit.ts';
+import type { BesideResult, FileMount } from '#plan/core/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
 import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from './client.ts';
 import { DataRoot } from './data-root.ts';
@@ -23,6 +23,7 @@ import {
   messageOf,
 } from '#agent/drivers/docker/api/errors.ts';
 import { DockerEvents } from './events.ts';
+import { ExternalNetworks } from './external-networks.ts';
 import { checkPortsFree } from './free-ports.ts';
 import { VolumeFills } from './fill.ts';
 import type { Archives } from '#agent/volumes/archives.ts';
@@ -129,6 +130,7 @@ export class DockerEngine implements ContainerEngine {
   readonly #stream: Docker;
   readonly images: DockerImages;
   readonly networks: DockerNetworks;
+  readonly externalNetworks: ExternalNetworks;
   readonly volumes: DockerVolumes;
   readonly storage = new EngineStorage(() => this.#asked());
   readonly foreign: ForeignDataFinder;
@@ -181,6 +183,7 @@ export class DockerEngine implements ContainerEngine {
       guard: options.pullGuard,
     });
     this.networks = new DockerNetworks(this.#work, options);
+    this.externalNetworks = new ExternalNetworks(this.#work, options);
     const forFiles = dockerClient({ ...socket, timeout: filesTimeoutMs });
     this.volumes = new DockerVolumes(this.#work, { ...options, forFiles, host: async () => (await this.#asked()).Name });
     this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
@@ -463,6 +466,8 @@ export class DockerEngine implements ContainerEngine {
     if (found.State.Running) return;
     if (lacksLimits(found.Config.Labels, missingLimits(await this.#asked())))
       throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: it lacks limits that the machine now enforces`);
+    // Not for the containers beside an app, which would take its private files from it.
+    await this.#mounts.relabel(found);
     const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies);
     await (isAttached(found) ? this.held.hold(id, start) : start());
   }
@@ -483,6 +488,7 @@ export class DockerEngine implements ContainerEngine {
   async #start(found: Docker.ContainerInspectInfo, usedCopies: readonly string[]): Promise<void> {
     const short = found.Id.slice(0, 12);
     await checkPortsFree(found.HostConfig);
+    await this.externalNetworks.attach(found);
     // A second writer must not also prevent the backup of an app that runs.
     if (!orderOf(found.Config.Labels))
       await this.foreign.refuseWriters(writtenBy(found), labelsOf(found.Config.Labels).service, usedCopies);
@@ -496,6 +502,10 @@ export class DockerEngine implements ContainerEngine {
       const address = isAddressTaken(error) ? fixedAddressOf(found) : undefined;
       throw engineError(error, `start container ${short}`, address === undefined ? {} : { address });
     }
+  }
+
+  runBeside(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult> {
+    return this.oneShots.runBeside(spec, signal);
   }
 
   async signal(id: string, signal: string): Promise<void> {

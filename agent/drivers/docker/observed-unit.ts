@@ -1,6 +1,7 @@
 // Converts the engine's description of a container to a Unit. Pure.
 import type Docker from 'dockerode';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
+import { mostStartIntervalS } from '#plan/apps/health/container-check.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
 import type { Unit, UnitState } from '#platform/ports.ts';
 import type { CheckFailure, UnitHealth } from '#plan/core/unit.ts';
@@ -9,9 +10,15 @@ import { reachableAddress } from './networks.ts';
 
 const states: Record<string, UnitState> = { created: 'created', running: 'running', paused: 'running', restarting: 'running' };
 
+/** Returns the endpoints of a container without those on external networks. */
+function ownEndpointsOf({ HostConfig: host, NetworkSettings: { Networks: networks } }: Docker.ContainerInspectInfo): Docker.NetworkInfo[] {
+  const own = networks?.[host.NetworkMode ?? ''];
+  return own ? [own] : Object.values(networks ?? {});
+}
+
 /** Returns the address that the container has at each start; undefined if the engine chooses one. */
 export function fixedAddressOf(found: Docker.ContainerInspectInfo): string | undefined {
-  for (const { IPAMConfig } of Object.values(found.NetworkSettings.Networks ?? {})) {
+  for (const { IPAMConfig } of ownEndpointsOf(found)) {
     const { IPv4Address: address } = (IPAMConfig ?? {}) as { IPv4Address?: string };
     if (address) return address;
   }
@@ -24,7 +31,8 @@ export function joinedId({ HostConfig: host }: Docker.ContainerInspectInfo): str
 }
 
 const healthStates = ['starting', 'healthy', 'unhealthy'] as const;
-const defaultTimeoutMs = 30_000;
+/** Docker's default for both the interval and the timeout. */
+const defaultMs = 30_000;
 const nanosPerMs = 1_000_000;
 
 /** Returns the health of a running container; undefined if it has no health check. */
@@ -35,8 +43,22 @@ function healthOf({ State, Config }: Docker.ContainerInspectInfo): UnitHealth | 
   const last = health.Log?.at(-1);
   // The engine keeps the results of previous starts.
   const failed = last && last.ExitCode !== 0 && Date.parse(last.Start) >= Date.parse(StartedAt);
-  const timeoutMs = (Config.Healthcheck?.Timeout ?? 0) / nanosPerMs || defaultTimeoutMs;
-  return { state, failures: health.FailingStreak, ...(failed && { failure: failureOf(last, timeoutMs) }) };
+  const timeoutMs = (Config.Healthcheck?.Timeout ?? 0) / nanosPerMs || defaultMs;
+  const command = state === 'starting' ? lateCommandOf(Config) : undefined;
+  return {
+    state,
+    failures: health.FailingStreak,
+    ...(failed && { failure: failureOf(last, timeoutMs) }),
+    ...(command && { late: { command, timeoutMs } }),
+  };
+}
+
+/** Returns the health command of a container whose engine waits a long interval for it, even during the start. */
+function lateCommandOf(config: Docker.ContainerInspectInfo['Config'] & { Shell?: string[] | null }): string[] | undefined {
+  const { Interval: interval = 0, StartInterval: early, Test: [kind, ...words] = [] } = config.Healthcheck ?? {};
+  if (early || (interval / nanosPerMs || defaultMs) <= 1000 * mostStartIntervalS) return undefined;
+  if (kind === 'CMD-SHELL') return [...(config.Shell ?? ['/bin/sh', '-c']), ...words];
+  return kind === 'CMD' && words.join() !== '' ? words : undefined;
 }
 
 type CheckResult = NonNullable<Docker.ContainerInspectInfo['State']['Health']>['Log'][number];
@@ -50,7 +72,7 @@ function failureOf({ ExitCode, Output, Start, End }: CheckResult, timeoutMs: num
 export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet[], oomKills = 0): Unit {
   const state = states[found.State.Status] ?? 'exited';
   // The agent fixes an address only on bridges that this machine has.
-  const address = fixedAddressOf(found) ?? reachableAddress(Object.values(found.NetworkSettings.Networks ?? {}), host);
+  const address = fixedAddressOf(found) ?? reachableAddress(ownEndpointsOf(found), host);
   const resolvConf = found.HostConfig.Mounts?.find(({ Target }) => Target === resolvConfTarget)?.Source;
   const dns = (found.HostConfig.Dns ?? []) as string[];
   const joined = joinedId(found);

@@ -1,10 +1,13 @@
-// Containers that run once for an order: dumps, loads and hooks.
+// Containers that run once: dumps, loads and hooks of an order, and commands beside an app.
 // Guarantees: each passes the checks of an app's container. Docker keeps none of its output. It is removed with its unnamed volumes.
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
 import { outputStreams } from '#api/debug-protocol.ts';
+import { networkFiles } from '#model/apps/joins.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { BesideResult } from '#plan/core/unit.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { imageVolumesOf, labelNames, orderOf } from './container-spec.ts';
 import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
@@ -24,9 +27,19 @@ export interface OneShotOptions {
 
 const keptErrorBytes = 8192;
 
+/** Lists the paths that a container has changed, without those that the engine has created for it. */
+async function changedIn(container: Docker.Container): Promise<string[]> {
+  const { Config: config, Mounts: mounts } = await container.inspect();
+  const changes = ((await container.changes()) as { Path: string }[] | null) ?? [];
+  const own = [config.WorkingDir || '/', ...networkFiles, ...mounts.map(({ Destination: target }) => target)].map(normalizePath);
+  return changes.map(({ Path: path }) => path).filter((path) => !own.some((one) => isWithin(one, path)));
+}
+
 export class DockerOneShots implements OneShots {
   readonly #options: OneShotOptions;
   #starting = 0;
+  /** The `order` of each container of `runBeside`. */
+  readonly #beside = new Set<string | undefined>();
 
   constructor(options: OneShotOptions) {
     this.#options = options;
@@ -47,8 +60,32 @@ export class DockerOneShots implements OneShots {
     };
   }
 
-  async run(spec: UnitSpec, { input, output }: OneShotStreams, signal: AbortSignal): ReturnType<OneShots['run']> {
-    const remove = (): Promise<void> => this.remove((order) => order === spec.order);
+  async runBeside(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult> {
+    let printed = Buffer.alloc(0);
+    let changed: string[] = [];
+    const output = (bytes: Buffer): Promise<void> => {
+      printed = Buffer.concat([printed, bytes]).subarray(-keptErrorBytes);
+      return Promise.resolve();
+    };
+    this.#beside.add(spec.order);
+    try {
+      const { code, errors } = await this.run(spec, { output }, signal, async (container) => {
+        changed = await changedIn(container);
+      });
+      return { exitCode: code, output: errors.trim() || printed.toString(), changed };
+    } finally {
+      this.#beside.delete(spec.order);
+    }
+  }
+
+  /** `onSuccess`: called before the removal, if the exit code is 0. */
+  async run(
+    spec: UnitSpec,
+    { input, output }: OneShotStreams,
+    signal: AbortSignal,
+    onSuccess?: (container: Docker.Container) => Promise<void>,
+  ): ReturnType<OneShots['run']> {
+    const remove = (): Promise<void> => this.#remove((order) => order === spec.order);
     let socket: Duplex | undefined;
     const end = (): void => void socket?.destroy();
     await remove();
@@ -65,6 +102,7 @@ export class DockerOneShots implements OneShots {
         if (stream === outputStreams.stderr) errors = Buffer.concat([errors, bytes]).subarray(-keptErrorBytes);
       });
       const { StatusCode: code } = (await started.container.wait({ abortSignal: signal })) as { StatusCode: number };
+      if (code === 0) await onSuccess?.(started.container);
       return { code, errors: errors.toString() };
     } catch (thrown) {
       if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
@@ -91,7 +129,12 @@ export class DockerOneShots implements OneShots {
     }
   }
 
-  async remove(isSelected: (orderId: string) => boolean): Promise<void> {
+  remove(isSelected: (orderId: string) => boolean): Promise<void> {
+    // No order has such a container, so the search for those of ended orders selects it.
+    return this.#remove((order) => !this.#beside.has(order) && isSelected(order));
+  }
+
+  async #remove(isSelected: (orderId: string) => boolean): Promise<void> {
     const { clusterId, docker, nodeId } = this.#options;
     try {
       for (const { Id, Labels } of await docker.listContainers({ all: true, filters: { label: [`${labelNames.cluster}=${clusterId}`] } })) {

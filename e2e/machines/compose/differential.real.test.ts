@@ -19,6 +19,7 @@ const differences: Readonly<Record<string, RegExp>> = {
   environment: /: variable NVIDIA_VISIBLE_DEVICES$/,
   '`/etc/resolv.conf`': /: mount \/etc\/resolv.conf$/,
   '`/tmp`': /^hardened: mount \/tmp$/,
+  '`post_start`': /^prepared: file of a hook$/,
   swap: /^deployed: swap$/,
   '`secrets` and `configs` without a `file`': /^variables: mount \/(text|variable|run\/secrets\/\w+)$/,
 };
@@ -154,7 +155,8 @@ if (hasControllers)
     const facts = await compare('containers', async (runner) => {
       await inProject(runner, 'containers', runner.up('containers'));
       const labels = `docker inspect --format '{{range $name, $value := .Config.Labels}}label {{$name}}={{$value}}{{println}}{{end}}' $id`;
-      return factsOf(runner, 'containers', `${labels} | grep -v '^label \\(com.docker.compose\\|photoncloud\\)\\.'; ${report}`);
+      const check = `docker inspect --format 'check={{json .Config.Healthcheck}}' $id`;
+      return factsOf(runner, 'containers', `${check}; ${labels} | grep -v '^label \\(com.docker.compose\\|photoncloud\\)\\.'; ${report}`);
     });
     assert.deepEqual([facts.get('identity: user'), facts.get('limits: processes')], ['1000:1000 1000 50', '100']);
   });
@@ -198,6 +200,20 @@ test('the same names and ports answer', async () => {
   assert.deepEqual(surprises(ofDocker, await observe(stack)), []);
 });
 
+test("the names of containers and networks answer, also at Docker's own DNS server", async () => {
+  const facts = await compare('names', async (runner) => {
+    await inProject(runner, 'names', runner.up('names'));
+    await factsOf(runner, 'names', report);
+    return factsOf(runner, 'names', calls);
+  });
+  assert.deepEqual(
+    ['call api.names_back:7000', 'call names-worker-2:7001', 'call names-worker-3:7001', 'resolve api:7000'].map((name) =>
+      facts.get(`caller: ${name}`),
+    ),
+    ['tcp 7000', 'tcp 7001', '', 'tcp 7000'],
+  );
+});
+
 test('a container in the namespaces of another service sees and answers the same, also after an update of that service', async () => {
   const firstProcess = 'echo process 1=$(docker exec $id cat /proc/1/cmdline | xargs -0)';
   const facts = await compare('joins', async (runner) => {
@@ -217,8 +233,20 @@ test('a container in the namespaces of another service sees and answers the same
   );
 });
 
-test('Docker gets the same requests for privileged, a raised nofile and GPUs', async () => {
-  const fields = ['Privileged', 'Ulimits', 'DeviceRequests'].map(
+test('hooks run in the same order and see the same, and those before an update run after the old container has stopped', async () => {
+  const facts = await compare('hooks', async (runner) => {
+    for (const version of [1, 1, 2]) await inProject(runner, 'hooks', runner.up('hooks'), version);
+    const lines = `docker exec $id sh -c 'grep -n . /data/hooks | sed s/:/=/; echo file of a hook=$(ls /tmp/hook); echo end='`;
+    return factsOf(runner, 'hooks', lines);
+  });
+  assert.deepEqual(
+    [1, 4, 6].map((line) => facts.get(`prepared: ${line}`)),
+    ['plain 1 service 0 / tcp 7000', 'root 1 hook 0 /bin tcp 7000', 'plain 2 service 0 / TERM tcp 7000'],
+  );
+});
+
+test('Docker gets the same requests for privileged, a raised nofile, GPUs and rules for devices', async () => {
+  const fields = ['Privileged', 'Ulimits', 'DeviceRequests', 'DeviceCgroupRules'].map(
     (name) => `${name}={{with .HostConfig.${name}}}{{json .}}{{end}}{{println}}`,
   );
   const facts = await compare('requests', async (runner) => {

@@ -39,6 +39,7 @@ export interface ResolvedRun extends t.Run {
 export type ContainerOptions = Pick<
   t.Run,
   | 'cloud_metadata'
+  | 'external_networks'
   | 'extra_hosts'
   | 'gpus'
   | 'group_add'
@@ -73,6 +74,11 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
       target,
       ...(permissions !== 'rwm' && { permissions }),
     })),
+    external_networks: sorted(run.external_networks ?? [], ({ name }) => name).map(({ address, aliases = [], name }) => ({
+      name,
+      ...(aliases.length > 0 && { aliases: aliases.toSorted() }),
+      ...(address !== undefined && { address }),
+    })),
     extra_hosts,
     files: sorted(files, ({ path }) => path).map(({ path, content, mode = '0444' }) => ({ path, content, mode })),
     gpus: [...new Set(gpus)].sort(),
@@ -101,6 +107,11 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
   return Object.fromEntries([...plain, ...Object.entries(options)].filter(([, value]) => isSet(value)));
 }
 
+/** Checks whether a container has a fixed address on an external network, so that no second one can run on its node. */
+export function hasExternalAddress(run: Pick<t.Run, 'external_networks'> | undefined): boolean {
+  return run?.external_networks?.some(({ address }) => address !== undefined) === true;
+}
+
 /** Returns the run spec of a service with its defaults, or undefined if the service is unmanaged. */
 export function runOf(service: Pick<t.Service, 'run'>): ResolvedRun | undefined {
   return service.run && resolveRun(service.run);
@@ -123,13 +134,14 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.secrets?.length && { secrets: resolveSecrets(run.secrets) }),
     ...(run.user !== undefined && { user: run.user }),
     volumes: (run.volumes ?? []).map(
-      ({ content, external, file, local, must_exist, origin, per_slot, pool, read_only, size_bytes, source, target }) => ({
+      ({ content, external, file, local, must_exist, origin, per_slot, pool, read_only, relabel, size_bytes, source, target }) => ({
         source,
         target,
         read_only: read_only ?? false,
         ...(local === false && { local }),
         ...(external && { external }),
         ...(must_exist && { must_exist }),
+        ...(relabel && { relabel }),
         ...(file && { file }),
         ...(per_slot && { per_slot }),
         ...(pool && { pool }),
@@ -144,6 +156,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.publish?.length && { publish: publicationsOf(run) }),
     ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),
     stop_timeout_s: run.stop_timeout_s ?? 10,
+    ...(run.post_start?.length && { post_start: run.post_start }),
     ...(run.restart_policy !== undefined && run.restart_policy !== 'always' && { restart_policy: run.restart_policy }),
     sandbox: {
       cap_add: sandbox.cap_add ?? [],

@@ -4,6 +4,8 @@ import type { Assignment, DriverName, Run } from './generated.ts';
 
 /** Fields of `run` that a container gets as they are. */
 export const plainOptions = [
+  'unset_env',
+  'device_cgroup_rules',
   'ipc',
   'hostname',
   'domainname',
@@ -26,6 +28,7 @@ export const driverFields = [
   'pinned_image',
   'volumes',
   'restart_policy',
+  'post_start',
   'sandbox',
   'working_dir',
   'image_volumes',
@@ -35,6 +38,7 @@ export const driverFields = [
   'ipv6',
   'internal',
   'cloud_metadata',
+  'external_networks',
   'publish',
   'shm_bytes',
   'ulimits',

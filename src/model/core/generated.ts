@@ -22,7 +22,7 @@ export type NodeId = string;
  */
 export type RevisionId = string;
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `volume:NAME`, `device:PATH`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
+ * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
  *
  * @maxItems 512
  *
@@ -363,7 +363,7 @@ export type OrderStep = 'prepare' | 'copy' | 'final' | 'commit' | 'abort' | 'mar
  */
 export type Aliases = string[];
 /**
- * The networks that a service of a `stack` joins, by the names that Docker Compose gives them. Default: `STACK_default`. Stacks on the same network know the short names and aliases of the services there, and `stack deploy` writes the policies between these.
+ * The networks that a service of a `stack` joins, by the names that Docker Compose gives them. Default: `STACK_default`. Services on a common network may call each other, unless a policy denies exactly that pair. Stacks on the same network know the short names and aliases of the services there.
  *
  * @minItems 1
  * @maxItems 32
@@ -855,6 +855,14 @@ export interface Run {
     [k: string]: string;
   };
   /**
+   * Environment variables of the image that the container does not get. A value in `env` or in a secret has precedence.
+   *
+   * @maxItems 1024
+   *
+   * Items: A name of printable ASCII characters, without =
+   */
+  unset_env?: string[];
+  /**
    * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
    */
   env_file?: string;
@@ -900,6 +908,10 @@ export interface Run {
      * The instance waits if the path is missing. Otherwise the agent creates it as a directory, for a container.
      */
     must_exist?: boolean;
+    /**
+     * If the engine uses SELinux, the agent labels the path and all below it before each start: `shared` for all containers, `private` for only this one. With `read_only`, it needs a grant of its own.
+     */
+    relabel?: 'shared' | 'private';
     /**
      * The container sees only the file `file` of the named volume, at `target`. The agent must be root. For a path: it is a single file, which no backup contains.
      */
@@ -955,6 +967,40 @@ export interface Run {
    * Seconds between the stop signal and SIGKILL.
    */
   stop_timeout_s?: number;
+  /**
+   * Commands that run in order after the start of each new container. The instance is ready only after all have succeeded. Each runs in a container beside the app, with its image, environment, mounts, network and processes.
+   *
+   * @maxItems 16
+   *
+   * Items: One command.
+   */
+  post_start?: {
+    /**
+     * A program and its arguments.
+     *
+     * @minItems 1
+     * @maxItems 256
+     */
+    command: string[];
+    /**
+     * User or uid[:gid] to run as. Default: that of the app.
+     */
+    user?: string;
+    /**
+     * Default: that of the app.
+     */
+    working_dir?: string;
+    /**
+     * Further environment variables. Never put secrets here: every reader of the store can see them.
+     */
+    env?: {
+      [k: string]: string;
+    };
+    /**
+     * Gives the command all capabilities and all devices of the machine. Needs a grant.
+     */
+    privileged?: boolean;
+  }[];
   /**
    * When the agent restarts a container that exits by itself; absent: always. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
    */
@@ -1061,6 +1107,31 @@ export interface Run {
    */
   internal?: boolean;
   /**
+   * Networks that exist in the node's Docker, and that no cluster has created. The container is on them besides its service's bridge; no policy applies there. Each needs a grant.
+   *
+   * @maxItems 32
+   *
+   * Items: One network.
+   */
+  external_networks?: {
+    /**
+     * Its name in Docker.
+     */
+    name: string;
+    /**
+     * Names of the container on that network, besides its host name.
+     *
+     * @maxItems 40
+     *
+     * Items: A host name
+     */
+    aliases?: string[];
+    /**
+     * Its IPv4 address there. Default: Docker chooses one.
+     */
+    address?: string;
+  }[];
+  /**
    * Whether the container reaches a cloud's metadata service, such as 169.254.169.254, and other link-local addresses. Needs a grant. Default: false.
    */
   cloud_metadata?: boolean;
@@ -1151,6 +1222,14 @@ export interface Run {
     permissions?: string;
   }[];
   /**
+   * Devices that the container may use by their numbers, even those that are plugged in later. The rules create no file in /dev. They need a grant.
+   *
+   * @maxItems 64
+   *
+   * Items: `TYPE MAJOR:MINOR PERMISSIONS`, such as `c 188:* rwm`
+   */
+  device_cgroup_rules?: string[];
+  /**
    * GPUs, by number or id; `all` for all of them. They need a grant, and an engine that supports them.
    *
    * @maxItems 64
@@ -1188,7 +1267,7 @@ export interface Run {
    */
   ipc?: 'host';
   /**
-   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; on the machine's network, that of the machine.
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, counted from 1, such as `shop-web-1`; on the machine's network, that of the machine.
    */
   hostname?: string;
   /**
@@ -1386,6 +1465,10 @@ export interface Health {
    * Seconds after the start in which failures do not count and probes run up to ten times as often.
    */
   start_period_s?: number;
+  /**
+   * Seconds between probes in the start period, until the first pass. Default: about a tenth of `interval_s`.
+   */
+  start_interval_s?: number;
   /**
    * Seconds unhealthy until the instance is restarted; absent: never. Counts from the last time it was ready, or from the end of its start period.
    */
@@ -4676,6 +4759,14 @@ export interface Run1 {
     [k: string]: string;
   };
   /**
+   * Environment variables of the image that the container does not get. A value in `env` or in a secret has precedence.
+   *
+   * @maxItems 1024
+   *
+   * Items: A name of printable ASCII characters, without =
+   */
+  unset_env?: string[];
+  /**
    * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
    */
   env_file?: string;
@@ -4721,6 +4812,10 @@ export interface Run1 {
      * The instance waits if the path is missing. Otherwise the agent creates it as a directory, for a container.
      */
     must_exist?: boolean;
+    /**
+     * If the engine uses SELinux, the agent labels the path and all below it before each start: `shared` for all containers, `private` for only this one. With `read_only`, it needs a grant of its own.
+     */
+    relabel?: 'shared' | 'private';
     /**
      * The container sees only the file `file` of the named volume, at `target`. The agent must be root. For a path: it is a single file, which no backup contains.
      */
@@ -4776,6 +4871,40 @@ export interface Run1 {
    * Seconds between the stop signal and SIGKILL.
    */
   stop_timeout_s?: number;
+  /**
+   * Commands that run in order after the start of each new container. The instance is ready only after all have succeeded. Each runs in a container beside the app, with its image, environment, mounts, network and processes.
+   *
+   * @maxItems 16
+   *
+   * Items: One command.
+   */
+  post_start?: {
+    /**
+     * A program and its arguments.
+     *
+     * @minItems 1
+     * @maxItems 256
+     */
+    command: string[];
+    /**
+     * User or uid[:gid] to run as. Default: that of the app.
+     */
+    user?: string;
+    /**
+     * Default: that of the app.
+     */
+    working_dir?: string;
+    /**
+     * Further environment variables. Never put secrets here: every reader of the store can see them.
+     */
+    env?: {
+      [k: string]: string;
+    };
+    /**
+     * Gives the command all capabilities and all devices of the machine. Needs a grant.
+     */
+    privileged?: boolean;
+  }[];
   /**
    * When the agent restarts a container that exits by itself; absent: always. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
    */
@@ -4882,6 +5011,31 @@ export interface Run1 {
    */
   internal?: boolean;
   /**
+   * Networks that exist in the node's Docker, and that no cluster has created. The container is on them besides its service's bridge; no policy applies there. Each needs a grant.
+   *
+   * @maxItems 32
+   *
+   * Items: One network.
+   */
+  external_networks?: {
+    /**
+     * Its name in Docker.
+     */
+    name: string;
+    /**
+     * Names of the container on that network, besides its host name.
+     *
+     * @maxItems 40
+     *
+     * Items: A host name
+     */
+    aliases?: string[];
+    /**
+     * Its IPv4 address there. Default: Docker chooses one.
+     */
+    address?: string;
+  }[];
+  /**
    * Whether the container reaches a cloud's metadata service, such as 169.254.169.254, and other link-local addresses. Needs a grant. Default: false.
    */
   cloud_metadata?: boolean;
@@ -4972,6 +5126,14 @@ export interface Run1 {
     permissions?: string;
   }[];
   /**
+   * Devices that the container may use by their numbers, even those that are plugged in later. The rules create no file in /dev. They need a grant.
+   *
+   * @maxItems 64
+   *
+   * Items: `TYPE MAJOR:MINOR PERMISSIONS`, such as `c 188:* rwm`
+   */
+  device_cgroup_rules?: string[];
+  /**
    * GPUs, by number or id; `all` for all of them. They need a grant, and an engine that supports them.
    *
    * @maxItems 64
@@ -5009,7 +5171,7 @@ export interface Run1 {
    */
   ipc?: 'host';
   /**
-   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; on the machine's network, that of the machine.
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, counted from 1, such as `shop-web-1`; on the machine's network, that of the machine.
    */
   hostname?: string;
   /**
@@ -5509,6 +5671,10 @@ export interface Health1 {
    */
   start_period_s?: number;
   /**
+   * Seconds between probes in the start period, until the first pass. Default: about a tenth of `interval_s`.
+   */
+  start_interval_s?: number;
+  /**
    * Seconds unhealthy until the instance is restarted; absent: never. Counts from the last time it was ready, or from the end of its start period.
    */
   restart_after_s?: number;
@@ -6007,6 +6173,10 @@ export interface Service {
      * Number of ended runs to keep, each with up to 64 KiB of output per task.
      */
     keep?: number;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    stops?: string;
   };
   /**
    * When runs of a job start automatically; kind job only.

@@ -18,32 +18,35 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases
+      run.external_networks.name
       run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes
-      run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
+      run.device_cgroup_rules run.volumes.relabel run.post_start.privileged run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
-      run.command run.digest run.pinned_image run.args run.env run.volumes.target run.volumes.local run.stop_signal
+      run.command run.digest run.pinned_image run.args run.env run.unset_env run.volumes.target run.volumes.local run.stop_signal
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.restart_policy
       run.volumes.pool run.volumes.size_bytes
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid
       run.secrets.gid run.secrets.on_change run.secrets.signal run.secrets.variables
       run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares
       run.cpuset run.memory_reservation_bytes run.log_file_bytes run.log_files run.tmpfs.options run.devices.permissions
+      run.external_networks.aliases run.external_networks.address
       run.publish.port run.publish.protocol run.attached run.join.network run.join.pid
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
       run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.internal run.shm_bytes run.ulimits.name
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target
+      run.post_start.command run.post_start.user run.post_start.working_dir run.post_start.env
       run.sandbox.cap_drop backup.dump backup.load backup.before backup.after`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
     harmless: `name mtls_required metadata mode replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
       networks udp_ports routes.protocol databases.server databases.env databases.name
       placement.preferences.constraint placement.preferences.weight
-      placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
+      health.start_interval_s placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
       health.max_status health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge
       update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port routes.tls routes.tls_secret upstreams.service
       upstreams.port upstreams.bind traffic.timeout_ms traffic.try_timeout_ms traffic.retries traffic.max_requests traffic.queue_ms
       traffic.prefer_local traffic.peer_id disconnect.replace_after_s disconnect.stop_after_s recover.max_age_s
-      job.parallelism job.retries job.deadline_s
+      job.parallelism job.retries job.deadline_s job.stops
       job.keep schedule.cron schedule.time_zone schedule.concurrency schedule.paused schedule.start_within_s
       routes.redirect.to routes.redirect.keep_path routes.redirect.permanent routes.strip_prefix routes.request_headers
       routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow
@@ -99,7 +102,11 @@ function sampleOf(given: Schema, variant: number, changed: string | undefined, p
   const step = path === changed ? 1 : 0;
   // With as many drivers as protocols, containers would get only one protocol.
   if (path === 'run.driver') return (variant + step) % 2 === 0 ? 'docker' : 'process';
+  // Both of its values need the same access.
+  if (path === 'run.volumes.relabel') return step === 0 ? undefined : 'shared';
   if (schema.enum) return schema.enum.length === 1 && step === 1 ? undefined : schema.enum[(variant + step) % schema.enum.length];
+  // `run.privileged` would hide it.
+  if (path === 'run.post_start.privileged') return step === 1;
   if (schema.type === 'boolean') return (variant + step) % 2 === 0;
   if (path === 'run.image' && variant % 2 === 0) return `localhost:${1 + step}/app`;
   // Its ports on loopback would hide those of `run.publish`.

@@ -32,6 +32,8 @@ export interface UnitHealth {
   failures: number;
   /** The last check since the start of the container, if it failed. */
   failure?: CheckFailure;
+  /** The check, while the container is starting and its engine waits a long interval for each one: Podman, and Docker before 25. */
+  late?: { command: string[]; timeoutMs: number };
 }
 
 /** A container or process of the agent, as observed. */
@@ -70,12 +72,23 @@ export interface Unit {
   health?: UnitHealth;
 }
 
+/** How a container beside an app has ended. */
+export interface BesideResult {
+  exitCode: number;
+  /** The end of its output. */
+  output: string;
+  /** The paths that differ from its image, with the directories above them. Its mounts and its working directory do not count. */
+  changed: string[];
+}
+
 /** The health check of a new container. Without `command` it is that of the image, whose own times and retries count. */
 export interface UnitCheck {
   command?: string[];
   intervalMs: number;
   timeoutMs: number;
   startPeriodMs: number;
+  /** Between the checks of the start period, until the first pass. */
+  startIntervalMs: number;
   /** Failures in a row until the container is unhealthy. */
   retries: number;
 }
@@ -95,6 +108,8 @@ interface UnitVolume {
   /** A named volume that the cluster did not create. */
   isExternal?: boolean;
   mustExist?: boolean;
+  /** For a path, with SELinux. */
+  relabel?: 'shared' | 'private';
   /** For a named volume that does not exist yet. */
   pool?: string;
   /** The container sees only the single file of a named volume. */
@@ -131,6 +146,8 @@ export interface UnitSpec {
   /** An existing unit of systemd, in place of a command. */
   unit?: string;
   env: Record<string, string>;
+  /** Variables of a hook. They have precedence even over those of secrets. */
+  hookEnv?: Record<string, string>;
   envFile?: string;
   secrets?: UnitSecrets;
   user?: string;
@@ -155,14 +172,14 @@ export interface UnitSpec {
   address?: string;
   /** The DNS server for names of services. It comes before those of `container.dns`; without both, the machine's count. */
   dns?: string[];
-  /** A file that the container gets as /etc/resolv.conf instead of `dns`, if the engine can mount it. */
+  /** A file that the container gets as /etc/resolv.conf, if the engine can mount it. Only Docker's own server then asks `dns`. */
   resolvConf?: string;
   cpuMillicores?: number;
   memoryBytes?: number;
   /** Absent: that of the image, or else SIGTERM. */
   stopSignal?: string;
   check?: UnitCheck;
-  /** The order for which a container runs. The agent does not take it for an app. */
+  /** The order for which a container runs, or another id of its work beside an app. The agent does not take it for an app. */
   order?: string;
   /** The unit starts only once. Its exit code must stay available to the next agent too. */
   once?: boolean;

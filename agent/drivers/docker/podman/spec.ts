@@ -62,7 +62,7 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
     command: body.Cmd,
     // For a variable without a value, an image would get that of Podman's own process.
     unsetenvall: true,
-    env: Object.fromEntries(lines.filter((line) => line.includes('=')).map((line) => line.split(/=(.*)/s, 2))) as object,
+    env: variablesOf(lines),
     // With the label of an image, `podman auto-update` would restart any unit of the machine.
     labels: { ...body.Labels, 'io.containers.autoupdate': 'disabled', [requestedLabel]: JSON.stringify(requested) },
     terminal: body.Tty,
@@ -89,6 +89,12 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
   };
 }
 
+/** Converts lines of `NAME=VALUE`, of which later ones have precedence. As with Docker, a name without a value unsets its variable. */
+function variablesOf(lines: readonly string[]): object {
+  const last = new Map(lines.map((line) => line.split(/=(.*)/s, 2) as [string, string?]).map(([name, value]) => [name, value]));
+  return Object.fromEntries([...last].filter(([, value]) => value !== undefined));
+}
+
 function signalNumber(signal: string): number {
   const [, end, offset = 0] = /^SIG(RTMIN|RTMAX)([+-]\d+)?$/.exec(signal) ?? [];
   return end ? realTime[end as keyof typeof realTime] + Number(offset) : constants.signals[signal as NodeJS.Signals];
@@ -96,7 +102,8 @@ function signalNumber(signal: string): number {
 
 /** Merges the health checks of body and image, because Podman takes one of them whole. If the agent needs none, it runs none. */
 function healthOf(own: HealthConfig | undefined, ofImage: HealthConfig | null | undefined): HealthConfig {
-  const given = [ofImage, own].flatMap((one) => Object.entries(one ?? {}).filter(([, value]) => value));
+  // Podman ignores a start interval, but may report it.
+  const given = [ofImage, own].flatMap((one) => Object.entries(one ?? {}).filter(([name, value]) => value && name !== 'StartInterval'));
   const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(given) };
   return own && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
 }
@@ -153,6 +160,7 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
       ...unnamed.filter(isFree).map((path) => ({ Dest: path })),
     ],
     devices: devicesOf(host).map((path) => ({ path })),
+    device_cgroup_rule: host.DeviceCgroupRules?.map(deviceRuleOf),
     shm_size: (host.IpcMode !== 'host' && host.ShmSize) || undefined,
   };
 }
@@ -174,6 +182,12 @@ function devicesOf({ Devices: devices, DeviceRequests: requests = [] }: HostConf
     });
   });
   return [...paths, ...requests.flatMap(({ DeviceIDs: ids = [] }) => ids.map((id) => `nvidia.com/gpu=${id}`))];
+}
+
+/** Converts a rule such as `c 188:* rwm`. An absent number means all. */
+function deviceRuleOf(rule: string): object {
+  const [type, major, minor, access] = rule.split(/[ :]/);
+  return { allow: true, type, access, ...(major !== '*' && { major: Number(major) }), ...(minor !== '*' && { minor: Number(minor) }) };
 }
 
 function namespaceOf(mode: string | undefined): object | undefined {

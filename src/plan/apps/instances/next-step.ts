@@ -336,12 +336,13 @@ function publishedExtra(snapshot: NodeSnapshot, assignment: Assignment, network:
 
 export function volumesOf(run: ResolvedRun, { service, slot }: Pick<Assignment, 'service' | 'slot'>): UnitSpec['volumes'] {
   return runOfSlot(run, slot).volumes.map(
-    ({ content, external, file, must_exist: mustExist, origin, pool, read_only: readOnly, source, target }) => ({
+    ({ content, external, file, must_exist: mustExist, origin, pool, read_only: readOnly, relabel, source, target }) => ({
       source,
       target,
       readOnly,
       ...(external && { isExternal: true }),
       ...(mustExist && { mustExist }),
+      ...(relabel && { relabel }),
       ...(file && !source.startsWith('/') && { isFile: true }),
       ...(pool && { pool }),
       ...((origin ?? content) && { hidesImage: true }),
@@ -351,7 +352,8 @@ export function volumesOf(run: ResolvedRun, { service, slot }: Pick<Assignment, 
   );
 }
 
-function unitSpecOf(
+/** Returns the spec of an instance's container or process. */
+export function unitSpecOf(
   snapshot: NodeSnapshot,
   { assignment, joining, memory, name }: LocalInstance,
   network: UnitNetwork | undefined,
@@ -410,7 +412,7 @@ function unitSpecOf(
     // On the machine's network, a container has the machine's name; on that of another container, the name of that one.
     ...(isContainer && {
       container: {
-        ...(!isOnHost && !run.join?.network && { hostname: defaultHostnameOf(service, assignment.slot ?? 0) }),
+        ...(!isOnHost && !run.join?.network && { hostname: defaultHostnameOf(assignment) }),
         ...containerOptionsOf(run),
       },
     }),

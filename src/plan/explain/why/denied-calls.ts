@@ -8,6 +8,7 @@ import type { UnroutedCause } from '#model/network/reasons.ts';
 import { anyMeshOf } from '#model/network/wireguard.ts';
 import { decideAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, needsSidecars } from '#plan/network/policies/local-calls.ts';
+import { networkLookup, networksInAddresses } from '#plan/network/policies/networks.ts';
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
 
@@ -22,7 +23,8 @@ export interface DeniedCall {
 export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
   const [meta] = validRecordsOf(all, 'cluster');
   if (!meta) return [];
-  const query = { environment: meta.environment, meshAccess: meshAccessOf(meta), policies: validRecordsOf(all, 'policy') };
+  const networksOf = networkLookup(networksInAddresses(validRecordsOf(all, 'service-address')));
+  const query = { environment: meta.environment, meshAccess: meshAccessOf(meta), networksOf, policies: validRecordsOf(all, 'policy') };
   const [services, nodes, instances] = [byId(all, 'service'), byId(all, 'node'), validRecordsOf(all, 'instance')];
   const places = new Set(instances.map(({ node_id: node, service }) => `${node}/${service}`));
   const containers = new Map(instances.map((one) => [one.container_address, one]));

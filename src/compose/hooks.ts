@@ -1,5 +1,5 @@
 // Converts the hooks of a service. Each hook of `pre_start` becomes a job, which has an image, a grant and logs as any other.
-// Guarantees: the jobs of a service run in order, while it is stopped. They all run again if it or one of them changes.
+// Guarantees: the jobs of a service run in order, while it is stopped. They all run again if it, or the command of one, changes.
 import { revisionOf } from '#model/apps/revision.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Service } from '#model/core/generated.ts';

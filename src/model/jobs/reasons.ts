@@ -7,7 +7,7 @@ export const jobReasons = {
   held_for_job: row(
     { job: 'text' },
     ({ job }) => `it is stopped while the job ${job} runs`,
-    (_, { job }) => `nothing: it starts again after the run. To see the run: photoncloud-ctl why service/${job}`,
+    (_, { job }) => `wait for the end of the run: photoncloud-ctl why service/${job}. To end it now: photoncloud-ctl job stop RUN`,
     'notice',
   ),
   job_timer: row({ problem: 'text' }, ({ problem }) => problem, 'nothing: it continues by itself'),

@@ -662,3 +662,18 @@ test('a run that still waits for another service stops nothing, and no job stops
     assert.deepEqual(cluster.instances('web'), before);
   }
 });
+
+test('a run of a corrected job ends the run that hangs, and the stopped service starts again', () => {
+  const cluster = clusterWith(jobOf({ job: { stops: 'web' } }));
+  cluster.put('service', stopped);
+  cluster.endsWith = ({ job }) => (job?.run_id === 'run-1' ? undefined : 0);
+  ask(cluster);
+  cluster.settle();
+  assert.equal(cluster.instances('web').filter(({ state }) => state !== 'gone').length, 0);
+  cluster.put('service', jobOf({ job: { stops: 'web' }, run: { image: 'report:2' } }));
+  ask(cluster, 'run-2');
+  assert.equal(untilEnded(cluster, 'run-2').state, 'succeeded');
+  assert.deepEqual([runOf(cluster).state, runOf(cluster).ending], ['stopped', 'replaced']);
+  cluster.settle();
+  assert.equal(cluster.instances('web').filter(({ state }) => state === 'ready').length, 2);
+});

@@ -90,6 +90,9 @@ function whyEnding({ entry, pass, run }: Step): Ending | undefined {
   if (run.desired === 'stopped') return 'stopped';
   // The run belongs to a deleted job of the same name.
   if (entry.createRevision < (tables.services.get(run.service)?.createRevision ?? 0)) return 'job_deleted';
+  // A run that hangs, or lacks its image, would keep its service stopped even after the job is corrected.
+  const isOutdated = pass.service.job?.stops !== undefined && run.revision !== undefined && run.revision !== revisionOfStored(pass.service);
+  if (isOutdated && pass.active.some((other) => other.createRevision > entry.createRevision)) return 'replaced';
   const deadlineMs = run.deadline === undefined ? undefined : parseTimestamp(run.deadline);
   return deadlineMs !== undefined && nowMs >= deadlineMs ? 'deadline' : undefined;
 }

@@ -50,15 +50,15 @@ export function startTasks(step: Step): void {
     }
 }
 
-/** Returns why the tasks wait for the service of `job.stops`. Until the store has the revision of the run, an instance of it may start. */
+/** Returns why the tasks wait for the service of `job.stops`, or for another run. Until the store has the run's revision, nothing stops. */
 function stopWait({ entry, pass: { context, service } }: Step): Explained | undefined {
   const { tables } = context.snapshot;
   const stopped = serviceStoppedBy(tables, service);
   if (stopped === undefined) return undefined;
-  const mayRun = [...(tables.instances.get(stopped)?.values() ?? [])].some(({ record }) => record.state !== 'gone');
-  return mayRun || entry.record.revision === undefined
-    ? explain('job_waits', { problem: `waits until ${stopped} has stopped` })
-    : undefined;
+  const instancesOf = (name: string): ServiceInstance[] => [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
+  const others = [...instancesOf(stopped), ...instancesOf(service.name).filter(({ job }) => job?.run_id !== entry.record.run_id)];
+  const running = entry.record.revision === undefined ? stopped : others.find(({ state }) => state !== 'gone')?.service;
+  return running === undefined ? undefined : explain('job_waits', { problem: `waits until the instances of ${running} have ended` });
 }
 
 function waitToRetry(step: Step, task: Task): void {

@@ -1,6 +1,8 @@
 // photoncloud-agent clean, for `photoncloud-ctl uninstall`: removes what a stopped agent has left on its machine.
-// Guarantees: touches only what belongs to this node. The packet filter protects apps until they have ended. Volumes stay unless named.
+// Guarantees: touches only what belongs to this node. The packet filter protects apps until they have ended. Volumes stay unless named,
+// and always if the cluster did not create them, or another container has them.
 import { existsSync } from 'node:fs';
+import { asPhotonError } from '#model/core/errors.ts';
 import { defaultServiceRange } from '#model/network/service-range.ts';
 import { hostsAfter } from '#plan/network/firewall/hosts-file.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
@@ -23,14 +25,14 @@ import { removeWireguard } from '#platform/system/wireguard.ts';
 const appStopS = 60;
 const ownStopS = 2;
 
-/** Removes what the agent has left. With `volumes`, also deletes the volumes that this node has created, with their data. */
-export async function clean(config: AgentConfig, { volumes }: { volumes: boolean }): Promise<void> {
+/** Removes what the agent has left. With `volumes`, also deletes those that this node has created, and says which of them stay. */
+export async function clean(config: AgentConfig, { volumes }: { volumes: boolean }, say: (line: string) => void): Promise<void> {
   const [clock, log] = [systemClock, silentLog];
   const files = new StateFiles(diskFiles, log, () => clock.now());
   const starter = new LocalStarter({ dataDir: config.data_dir, clock, files });
   await starter.endForgotten();
   const engines = listEngines(enginesOf(openDrivers({ config, clock, log, files, starter })));
-  const results = await Promise.allSettled(engines.map((engine) => empty(engine, volumes)));
+  const results = await Promise.allSettled(engines.map((engine) => empty(engine, volumes, say)));
   // The sidecar and Caddy.
   for (const { spec } of await starter.list()) {
     await starter.stop(spec.name, 'SIGTERM', ownStopS);
@@ -43,12 +45,17 @@ export async function clean(config: AgentConfig, { volumes }: { volumes: boolean
   if (existsSync(pathsOf(config.data_dir).wireguard)) await removeWireguard();
 }
 
-async function empty(engine: Engine, withVolumes: boolean): Promise<void> {
+async function empty(engine: Engine, withVolumes: boolean, say: (line: string) => void): Promise<void> {
   const units = await engine.list();
   await Promise.all(units.map(({ id }) => engine.stop(id, undefined, appStopS)));
   for (const { id } of units) await engine.remove(id);
   for (const { name } of (await engine.networks?.list()) ?? []) await engine.networks?.remove(name);
-  if (withVolumes) for (const { name } of (await engine.volumes?.list(new Set())) ?? []) await engine.volumes?.remove(name);
+  if (!withVolumes) return;
+  for (const { name } of (await engine.volumes?.list(new Set())) ?? [])
+    await engine.volumes?.remove(name).catch((thrown: unknown) => {
+      if (asPhotonError(thrown).code !== 'conflict') throw thrown;
+      say(`The volume ${name} stays, because a container of another program uses it.`);
+    });
 }
 
 async function removeRules(table: string): Promise<void> {

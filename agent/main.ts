@@ -82,6 +82,7 @@ interface MainInterfaces extends LoopInterfaces {
   controllers?: KnownControllers;
   api?: AgentApi;
   logs?: NodeLogs;
+  pushed?: PushedImages;
   usage: UsageMeter;
 }
 
@@ -134,7 +135,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     policy,
     engines,
     findCopy,
-    openHandlers: (tools) => openHandlers({ ...forOrders, findCopy }, tools),
+    openHandlers: (tools) => openHandlers({ ...forOrders, findCopy, pushed: api?.pushed }, tools),
     processes: starter,
     prober: createProber(),
     reboot: rebootMachine,
@@ -171,6 +172,7 @@ function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking:
     named: drivers.find((one) => one.directories)?.directories,
     memory: openMemoryFiles(config.data_dir),
     oneShots: drivers.find((one) => one.oneShots)?.oneShots,
+    oldContainers: drivers.find((one) => one.oldContainers)?.oldContainers,
     askKeys: (orderId: string) => (asking ? askBackupKeys(asking, orderId) : Promise.reject(noController)),
     reachRepository: (orderId: string, signal: AbortSignal) =>
       asking ? reachRepository(asking, orderId, signal) : () => Promise.reject(noController),
@@ -288,7 +290,7 @@ async function run(signal: AbortSignal, takeTime: () => void): Promise<number> {
   if (flags?.wireguard) return restoreMesh(flags.config, signal);
   const stopped = whenAborted(signal);
   const config = flags && (await Promise.race([configOf(flags, signal), stopped]));
-  if (config && flags.clean) await clean(config, flags.clean);
+  if (config && flags.clean) await clean(config, flags.clean, say);
   else if (config && flags.tryNetwork) say(JSON.stringify(await known(() => tryNetwork(config, signal))));
   else if (config && (await awaitDataDir(config, signal))) {
     const lock = await lockDataDir(config);

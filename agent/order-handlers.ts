@@ -16,9 +16,10 @@ import { revertHandler } from '#agent/moves/revert.ts';
 import { Rsync } from '#agent/moves/rsync.ts';
 import { sendHandler } from '#agent/moves/send.ts';
 import { cloneHandler } from '#agent/moves/clone.ts';
+import { takeoverHandlers, type TakeoverParts } from '#agent/stacks/takeover.ts';
 
 /** What main.ts gives to handlers. */
-export interface HandlerParts extends BackupParts, PeerOptions {
+export interface HandlerParts extends BackupParts, PeerOptions, TakeoverParts {
   config: AgentConfig;
   log: Log;
   files: StateFiles;
@@ -41,5 +42,6 @@ export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandl
     revert: revertHandler(copies, tools.marks),
     clone: cloneHandler(copies, tools.marks),
     ...backupHandlers(parts, tools, copies),
+    ...takeoverHandlers(parts),
   };
 }

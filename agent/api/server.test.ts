@@ -93,6 +93,7 @@ const images = new PushedImages({
   },
   store: {
     listPushed: async () => pushes.loaded,
+    adopt: async () => undefined,
     load: async (id, archive) => {
       for await (const _ of archive('tag'));
       pushes.loaded.push(id);

@@ -38,11 +38,12 @@ export async function answerDeletion(
 
 /** Answers a query, or whether Docker Compose has a project with the name of a stack. */
 export async function answerFound({ foreign, policy }: VolumeSource, asked: DataQuery | string, response: ServerResponse): Promise<void> {
-  const refusal = functionRefusal('volumes', policy());
+  const refusal = functionRefusal(typeof asked !== 'string' && asked.containers ? 'takeover' : 'volumes', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   // Proves to the client that the agent answers: a disk may have to spin up.
   response.writeHead(200, head).flushHeaders();
-  const found = typeof asked === 'string' ? ((await foreign?.hasProject(asked)) ?? false) : ((await foreign?.find(asked)) ?? []);
+  const find = async (query: DataQuery) => (await (query.containers ? foreign?.containers(query) : foreign?.find(query))) ?? [];
+  const found = typeof asked === 'string' ? ((await foreign?.hasProject(asked)) ?? false) : await find(asked);
   response.end(`${JSON.stringify({ found })}\n`);
 }
 

@@ -7,7 +7,8 @@ import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
 import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
-import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
+import type { ComposeContainer, DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
+import type { OldContainer } from '#model/stacks/takeover.ts';
 import type { Clock, Engine, Log, MayUseImage, Unit, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 
@@ -15,6 +16,8 @@ import type { StateFiles } from '#platform/system/state-files.ts';
 export interface PushStore {
   /** Lists the ids of the pushed images. Throws engine_*. */
   listPushed(): Promise<string[]>;
+  /** Makes an image that the engine has a pushed one. Throws engine_*. */
+  adopt(id: string): Promise<void>;
   /** Loads an archive as `docker save` writes it, whose image has the given tag. Throws the error of the archive, and engine_*. */
   load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void>;
 }
@@ -27,6 +30,14 @@ export interface OneShots {
   run(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal): Promise<{ code: number; errors: string }>;
   /** Removes the containers of the selected orders. */
   remove(isSelected: (orderId: string) => boolean): Promise<void>;
+}
+
+/** The containers of Docker Compose that a stack replaces. Both methods can run again after an interruption, and throw engine_*. */
+export interface OldContainers {
+  /** Stops them so that the engine never starts them, and frees their names. Throws `not_found` if one is missing. */
+  stop(containers: readonly OldContainer[], signal: AbortSignal): Promise<void>;
+  /** Undoes `stop`, once their services have no containers on this node. Throws `process_failed` if one does not run afterwards. */
+  start(containers: readonly OldContainer[], signal: AbortSignal): Promise<void>;
 }
 
 export interface OneShotStreams {
@@ -49,8 +60,13 @@ export interface Driver {
   openDebug(policy: LocalPolicy, mayUse: MayUseImage): FindDebugTarget;
   readonly pushes?: PushStore;
   readonly directories?: VolumeDirectories;
-  /** The data of other programs. Both methods throw engine_*. */
-  readonly foreign?: { find(query: DataQuery): Promise<ForeignData[]>; hasProject(name: string): Promise<boolean> };
+  /** The data and the containers of other programs. All methods throw engine_*. */
+  readonly foreign?: {
+    find(query: DataQuery): Promise<ForeignData[]>;
+    containers(query: DataQuery): Promise<ComposeContainer[]>;
+    hasProject(name: string): Promise<boolean>;
+  };
+  readonly oldContainers?: OldContainers;
   /** The networks of other programs. Throws engine_*. */
   readonly externalNetworks?: { list(): Promise<ExternalNetwork[]> };
   readonly oneShots?: OneShots;

@@ -137,7 +137,7 @@ test('a pushed image that the state file lacks is kept like a new one, and anoth
     const signer = { neededImages: async () => [] };
     const interfaces = { clock, engines, files, log: silentLog, signer } as unknown as ImageCleanerOptions['interfaces'];
     const cleaner = new ImageCleaner({ interfaces, settings: configOf('node-1').images, path: '/images', onFound: () => undefined });
-    const store = { listPushed: async () => [id], load: async () => undefined };
+    const store = { listPushed: async () => [id], load: async () => undefined, adopt: async () => undefined };
     const pushed = new PushedImages({ clock, log: silentLog, store, disk: async () => undefined, report: async () => undefined });
     const part = pushed.part({ cleaner, onChange: () => undefined });
     await part.start?.();

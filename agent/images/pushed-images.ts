@@ -73,6 +73,12 @@ export class PushedImages {
     return true;
   }
 
+  /** Makes an image of the engine a pushed one, and reports it at once. Throws engine_*. */
+  async adopt(id: string): Promise<void> {
+    await this.#options.store?.adopt(id);
+    await this.keep(id);
+  }
+
   /** Calls `open` only if the node takes the image, and throws as `pushProblem` otherwise. `load` throws as `archiveOf`, and engine_*. */
   async receive(
     user: string,

@@ -9,6 +9,7 @@
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
 //   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends ArchiveAnswers, the client a tar file
 //   GET /v1/data?query=JSON → 200, {found: ForeignData[]} for a DataQuery (src/plan/volumes/outside-writers.ts)
+//     With `containers` in the query, {found: ComposeContainer[]}
 //   GET /v1/data/{stack} → 200, {found}: whether Docker Compose has data of a project with this name
 //   GET /v1/external-networks → 200, {found: ExternalNetwork[]} (src/plan/stacks/external-networks.ts)
 //   GET /v1/debug/{service}/{instance_id} → a websocket for a terminal; debug-protocol.ts defines it

@@ -9,7 +9,13 @@ import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import type { History } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import { type ExternalNetwork, isExternalNetwork } from '#plan/stacks/external-networks.ts';
-import { type DataQuery, type ForeignData, isForeignData } from '#plan/volumes/outside-writers.ts';
+import {
+  type ComposeContainer,
+  type DataQuery,
+  type ForeignData,
+  isComposeContainer,
+  isForeignData,
+} from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import {
   type AgentRequest,
@@ -156,6 +162,12 @@ export class ClusterAgents {
       all.push(...found);
     } while (rest.length > 0);
     return all;
+  }
+
+  async findContainers(nodeId: string, query: Omit<DataQuery, 'sources'>, signal: AbortSignal): Promise<ComposeContainer[]> {
+    const found = await this.#found(nodeId, dataPath({ ...query, sources: [], containers: true }), signal);
+    if (Array.isArray(found) && found.every(isComposeContainer)) return found;
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
   }
 
   async hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean> {

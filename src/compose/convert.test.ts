@@ -323,7 +323,7 @@ const findings: readonly [keys: string, expected: RegExp][] = [
   ['restart: on-failure:3', /the limit of restart is ignored/],
   ['restart: sometimes', /restart is refused/],
   ['depends_on: [db]', /depends_on.db is refused: .*--profile/],
-  ['container_name: shop', /container_name is ignored: calls must use web/],
+  ['container_name: shop', /container_name as an alias is ignored: calls must use web/],
   ['networks: { default: { aliases: [www, WEB] } }', /the alias www is ignored: calls must use web/],
   ['deploy: { mode: global-job }', /deploy.mode is refused/],
   ['deploy: { mode: global, replicas: 2 }', /deploy.replicas is ignored/],

@@ -90,8 +90,8 @@ const networks: Rule = (part, scope) => {
 
 const containerName: Rule = (part, { project, report, service }) => {
   const name = project.names.get(service);
-  if (name && !isReachedAs(name, textOf(part))) report('ignored', part, 'container_name', `calls must use ${name.record}`);
-  return {};
+  if (name && !isReachedAs(name, textOf(part))) report('ignored', part, 'container_name as an alias', `calls must use ${name.record}`);
+  return textOf(part) === '' ? {} : { run: { container_name: textOf(part) } };
 };
 
 const extraHosts: Rule = (part, { report }) => {

@@ -77,6 +77,7 @@ export { restartStack, rollbackStack, selectServices, stackVariables, startStack
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack, pullStack, waitDeployed } from './stacks/deploy.ts';
+export { handBackStack, waitTakeover } from './stacks/hand-back.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 
 // Databases

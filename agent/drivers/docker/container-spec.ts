@@ -27,6 +27,9 @@ export const debugLabel = 'photoncloud.debug';
 /** In place of `node` and `service` for the container of an order: `NODE/ORDER`. */
 const orderLabel = 'photoncloud.order';
 
+/** Has `run.container_name`. */
+export const givenNameLabel = 'photoncloud.name';
+
 /** The limits that a container was created without. */
 const withoutLimitsLabel = 'photoncloud.without-limits';
 
@@ -286,7 +289,8 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
     ...(container.tty && { Tty: true }),
     ...(container.stdin_open && { OpenStdin: true }),
     ...(container.attached && { OpenStdin: true, StdinOnce: true }),
-    Labels: { ...container.labels, ...labels, ...networksLabelOf(container), ...orderLabelsOf(spec) },
+    // Also an empty name: otherwise the labels of a deployer, or of its image, would choose one.
+    Labels: { ...container.labels, ...labels, [givenNameLabel]: container.container_name ?? '', ...networksLabelOf(container), ...orderLabelsOf(spec) },
     Env: envOf({ ...spec.env, ...secretEnv, ...spec.hookEnv }, container),
     // Without a signal, the engine uses that of the image.
     ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),

@@ -9,6 +9,7 @@ import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { DebugContainers } from './debug.ts';
 import { DockerEngine } from './engine.ts';
 import { DockerLogs } from './logs.ts';
+import { DockerOldContainers } from './old-containers.ts';
 import { DockerStats } from './stats.ts';
 import { usageOfContainer } from './usage.ts';
 
@@ -41,6 +42,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     directories: engine.volumes,
     foreign: engine.foreign,
     externalNetworks: engine.externalNetworks,
+    oldContainers: new DockerOldContainers(common),
     oneShots: engine.oneShots,
     readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
     measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),

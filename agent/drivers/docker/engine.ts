@@ -27,6 +27,7 @@ import { ExternalNetworks } from './external-networks.ts';
 import { checkPortsFree } from './free-ports.ts';
 import { VolumeFills } from './fill.ts';
 import type { Archives } from '#agent/volumes/archives.ts';
+import { GivenNames } from './given-names.ts';
 import { HeldStarts } from './held-starts.ts';
 import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
@@ -141,6 +142,7 @@ export class DockerEngine implements ContainerEngine {
   readonly #mounts: ContainerMounts;
   readonly #targets: MountTargets;
   readonly #fills: VolumeFills;
+  readonly #names: GivenNames;
   readonly #dataRoot: DataRoot;
   /** As of Docker's last answer. */
   #isNftables = false;
@@ -187,6 +189,7 @@ export class DockerEngine implements ContainerEngine {
     const forFiles = dockerClient({ ...socket, timeout: filesTimeoutMs });
     this.volumes = new DockerVolumes(this.#work, { ...options, forFiles, host: async () => (await this.#asked()).Name });
     this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
+    this.#names = new GivenNames(this.#work, this.#log);
     this.#dataRoot = new DataRoot(this.#ask);
     this.foreign = new ForeignDataFinder(this.#work, options);
     this.held = new HeldStarts(this.#clock);
@@ -492,6 +495,7 @@ export class DockerEngine implements ContainerEngine {
     // A second writer must not also prevent the backup of an app that runs.
     if (!orderOf(found.Config.Labels))
       await this.foreign.refuseWriters(writtenBy(found), labelsOf(found.Config.Labels).service, usedCopies);
+    await this.#names.give(found);
     this.#oomKills.delete(found.Id);
     try {
       await this.#work.getContainer(found.Id).start();
@@ -587,6 +591,7 @@ export class DockerEngine implements ContainerEngine {
       this.#forget(id);
     }
     this.#ours.delete(id);
+    await this.#names.release(id);
   }
 
   async output(id: string): Promise<Output> {

@@ -7,7 +7,14 @@ import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
-import { type DataQuery, type ForeignData, isSystemPath, refuseStart, sharingLabel } from '#plan/volumes/outside-writers.ts';
+import {
+  type ComposeContainer,
+  type DataQuery,
+  type ForeignData,
+  isSystemPath,
+  refuseStart,
+  sharingLabel,
+} from '#plan/volumes/outside-writers.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';
@@ -23,6 +30,7 @@ interface ForeignMount extends DataPlace {
   use: ForeignData['uses'][number];
   /** Of its project. */
   directory: string | undefined;
+  isWritable: boolean;
   mayWrite: boolean;
 }
 
@@ -54,6 +62,37 @@ export class ForeignDataFinder {
       const isEmpty = volume ? isPlain(volume) && (await isEmptyDirectory(path)) : await this.#isEmptyPath(path);
       const uses = used.filter((one) => one.source === source).map(({ use }) => use);
       if (isEmpty !== undefined) found.push({ source, is_empty: isEmpty, writers: writersOf({ source, path }), uses });
+    }
+    return found;
+  }
+
+  /** Lists the containers of the selected projects. Throws engine_*. */
+  async containers({ directory, projects }: DataQuery): Promise<ComposeContainer[]> {
+    const found: ComposeContainer[] = [];
+    for (const listed of await this.#docker.listContainers({ all: true }).catch(failedTo('list the containers'))) {
+      const { container: name, directory: own, project, service } = placeInCompose(listed);
+      if (service === '' || (own !== directory && !projects.includes(project))) continue;
+      const { Config, HostConfig, Id, Image, State } = await this.#docker
+        .getContainer(listed.Id)
+        .inspect()
+        .catch(failedTo(`inspect container ${name}`));
+      const image = await this.#docker
+        .getImage(Image)
+        .inspect()
+        .catch(failedTo(`inspect the image of container ${name}`));
+      found.push({
+        id: Id,
+        name,
+        project,
+        service,
+        is_here: own === directory,
+        is_running: State.Running,
+        restart: restartOf(HostConfig),
+        image: Config.Image,
+        image_id: image.Id,
+        digests: (image.RepoDigests as string[] | null) ?? [],
+        written: mountsOf(listed).flatMap(({ isWritable, source, use: { target } }) => (isWritable ? { source, target } : [])),
+      });
     }
     return found;
   }
@@ -98,20 +137,34 @@ export class ForeignDataFinder {
   }
 }
 
-function mountsOf({ Id: id, Labels: labels, Mounts: mounts, Names: names, State: state }: Docker.ContainerInfo): ForeignMount[] {
+/** Returns the restart policy of a container, as for `docker run --restart`. */
+export function restartOf({ RestartPolicy: policy }: Docker.HostConfig): string {
+  return policy?.MaximumRetryCount ? `${policy.Name}:${policy.MaximumRetryCount}` : policy?.Name || 'no';
+}
+
+/** Returns the name of a container, and its place in Docker Compose. `service` is empty if it has none, or is an app of a cluster. */
+export function placeInCompose({ Id: id, Labels: labels, Names: names }: Docker.ContainerInfo) {
   // Links add further names, as /app/db.
   const container = names.map((name) => name.replace(/^\//, '')).find((name) => !name.includes('/')) ?? id;
   const label = (name: string): string | undefined => labels?.[`${compose}.${name}`];
   // Containers also inherit the project and the service from an image that Docker Compose has built.
-  const [project = '', service = ''] = label('container-number') && label('oneoff') !== 'True' ? [label('project'), label('service')] : [];
+  const isOfService = label('container-number') && label('oneoff') !== 'True' && labelsOf(labels).cluster === '';
+  const [project = '', service = ''] = isOfService ? [label('project'), label('service')] : [];
+  return { container, project, service, directory: label('project.working_dir') };
+}
+
+function mountsOf(listed: Docker.ContainerInfo): ForeignMount[] {
+  const { Labels: labels, Mounts: mounts, State: state } = listed;
+  const { directory, ...place } = placeInCompose(listed);
   const isWriter = ['running', 'paused', 'restarting'].includes(state) && labels?.[sharingLabel] !== 'true';
   return (mounts ?? [])
     .filter(({ Name, Source }) => Name || (Source && !isSystemPath(Source)))
     .map(({ Destination, Name, RW, Source }) => ({
       source: Name || normalizePath(Source),
       path: Source,
-      use: { container, project, service, target: normalizePath(Destination) },
-      directory: label('project.working_dir'),
+      use: { ...place, target: normalizePath(Destination) },
+      directory,
+      isWritable: RW,
       mayWrite: isWriter && RW,
     }));
 }

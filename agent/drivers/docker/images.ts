@@ -14,7 +14,7 @@ import type { PullGuard } from '#agent/network/firewall/pull-guard.ts';
 import type { PushStore } from '#agent/core/driver.ts';
 import { fullReference, isImageId, isTagged, referenceOf, registryHostOf, repositoryOf } from '#plan/images/reference.ts';
 import { labelNames } from './container-spec.ts';
-import { engineError, pullAdvice, pullProblem, statusOf, messageOf } from '#agent/drivers/docker/api/errors.ts';
+import { engineError, failedTo, pullAdvice, pullProblem, statusOf, messageOf } from '#agent/drivers/docker/api/errors.ts';
 import { findLogin } from '#registry/logins.ts';
 import { imageReference } from '#model/apps/startable.ts';
 
@@ -168,6 +168,14 @@ export class DockerImages implements ImageStore, PushStore {
     } catch (error) {
       throw engineError(error, 'list the images');
     }
+  }
+
+  async adopt(id: string): Promise<void> {
+    const { name: repo, tag } = referenceOf(this.#tagOf(id));
+    await this.#options.work
+      .getImage(id)
+      .tag({ repo, tag })
+      .catch(failedTo(`tag image ${id}`));
   }
 
   async load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void> {

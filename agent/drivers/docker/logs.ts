@@ -4,12 +4,11 @@
 import type Docker from 'dockerode';
 import type { NodePorts } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { containerName } from '#model/apps/unit-names.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { DockerFrames, positionOf, sinceFor } from '#plan/logs/docker-frames.ts';
 import { dockerClient, type EngineSocket } from './client.ts';
-import { isAttached, labelsOf } from './container-spec.ts';
-import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
+import { isAttached, labelNames } from './container-spec.ts';
+import { engineError, failedTo, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { openLogs } from './stream.ts';
 
 export type DockerLogsOptions = Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId'> & EngineSocket;
@@ -40,8 +39,11 @@ export class DockerLogs {
    * current lines. It throws `not_found` if the removal of the container interrupts it.
    */
   async read(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
-    const container = this.#docker.getContainer(containerName(this.#options.clusterId, instanceId));
-    return (await this.#hasLogs(container)) ? this.#items(container, query, signal) : undefined;
+    const { clusterId, nodeId } = this.#options;
+    const label = [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`, `${labelNames.instance}=${instanceId}`];
+    const [found] = await this.#docker.listContainers({ all: true, filters: { label } }).catch(failedTo('list the containers'));
+    const container = found && this.#docker.getContainer(found.Id);
+    return container && (await this.#hasLogs(container)) ? this.#items(container, query, signal) : undefined;
   }
 
   async *#items(container: Docker.Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
@@ -139,9 +141,7 @@ export class DockerLogs {
 
   async #hasLogs(container: Docker.Container): Promise<boolean> {
     try {
-      const found = await container.inspect();
-      const { cluster, node } = labelsOf(found.Config.Labels);
-      return cluster === this.#options.clusterId && node === this.#options.nodeId && !isAttached(found);
+      return !isAttached(await container.inspect());
     } catch (error) {
       if (statusOf(error) === 404) return false;
       throw engineError(error, `inspect container ${container.id}`);

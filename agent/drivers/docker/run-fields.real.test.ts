@@ -40,11 +40,11 @@ function engineOf(): ContainerEngine {
 }
 
 /** Creates a container that runs a shell script. */
-function create(engine: ContainerEngine, script: string, given: Run): Promise<string> {
+function create(engine: ContainerEngine, script: string, given: Run, own = labels): Promise<string> {
   const run = resolveRun({ image: benchImage, ...given });
   const { image = '', sandbox, user } = run;
   return engine.create({
-    labels,
+    labels: own,
     image,
     command: ['/busybox', 'sh', '-c', script],
     env: {},
@@ -239,4 +239,26 @@ test('configuration files are read-only, stay as long as their container, and ar
   await engine.remove(next);
   await engine.list();
   assert.deepEqual(await readdir(filesDirectory), []);
+});
+
+test('a container takes its name only from its own service, and gives it back', async (t) => {
+  const engine = engineOf();
+  const holder = async (): Promise<string | undefined> =>
+    (await docker.listContainers({ all: true })).find(({ Names }) => Names.includes('/db'))?.Id;
+  const started = async (service: string, instance: string, run: Run = { container_name: 'db' }): Promise<string> => {
+    const id = await create(engine, '/busybox sleep 600', run, { ...labels, service, instance });
+    t.after(() => engine.remove(id));
+    return engine.start(id).then(() => id);
+  };
+  await started('forger', 'forger-0', { labels: { 'photoncloud.name': 'db' } });
+  const foreign = await docker.createContainer({ name: 'db', Image: benchImage });
+  await assert.rejects(started('db', 'db-0'), { code: 'process_failed', next: /docker rename db/ });
+  await foreign.remove();
+  const first = await started('db', 'db-1');
+  await started('other', 'other-0');
+  assert.equal(await holder(), first);
+  const second = await started('db', 'db-2');
+  assert.equal(await holder(), second);
+  await engine.remove(second);
+  assert.equal(await holder(), first);
 });

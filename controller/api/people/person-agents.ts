@@ -105,6 +105,7 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
       return { ...load, instances: await shown(load.instances, ({ service }) => ({ function: 'usage', service })) };
     },
     findData: (...given) => agents.findData(...given),
+    findContainers: (...given) => agents.findContainers(...given),
     hasProject: (...given) => agents.hasProject(...given),
     externalNetworks: (...given) => agents.externalNetworks(...given),
     history: (...given) => agents.history(...given),

@@ -156,7 +156,12 @@ if (hasControllers)
       await inProject(runner, 'containers', runner.up('containers'));
       const labels = `docker inspect --format '{{range $name, $value := .Config.Labels}}label {{$name}}={{$value}}{{println}}{{end}}' $id`;
       const check = `docker inspect --format 'check={{json .Config.Healthcheck}}' $id`;
-      return factsOf(runner, 'containers', `${check}; ${labels} | grep -v '^label \\(com.docker.compose\\|photoncloud\\)\\.'; ${report}`);
+      const found = await factsOf(
+        runner,
+        'containers',
+        `${check}; ${labels} | grep -v '^label \\(com.docker.compose\\|photoncloud\\)\\.'; ${report}`,
+      );
+      return found.set('identity: docker exec', await cluster.first.must('docker exec named hostname'));
     });
     assert.deepEqual([facts.get('identity: user'), facts.get('limits: processes')], ['1000:1000 1000 50', '100']);
   });

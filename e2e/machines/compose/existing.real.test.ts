@@ -102,7 +102,7 @@ test('on its own machine, a project needs no option, and readers, monitors and t
   await composeUp(first, 'blog', fileOf({ relative, named, anonymous, tool: app(socket, '/var/log:/logs', '/srv/inbox:/inbox') }), names);
   await first.must(`docker run -d -v /:/host -v /srv/blog:/project -v /var/log:/logs -v ${socket} -v blog_data:/data:ro ${busyboxImage}
     docker run -d --label photoncloud.shares-data=true -v /srv/inbox:/inbox ${busyboxImage}; touch /srv/inbox/letter`);
-  assert.match(await deploy(2, 'blog', '/srv/blog'), /blog-relative-1 on node-1 writes to \/srv\/blog\/pgdata/);
+  assert.match(await deploy(2, 'blog', '/srv/blog'), /blog-relative-1: running, .*\/srv\/blog\/pgdata at .*add --take-over/s);
   await first.must('cd /srv/blog; docker-compose stop');
   await deploy(0, 'blog', '/srv/blog');
   await assertRows(first, 'blog', names);

@@ -165,4 +165,5 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   waitRebooted,
   waitRun: wait,
   waitServices: wait,
+  waitTakeover: wait,
 };

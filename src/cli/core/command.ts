@@ -6,7 +6,7 @@ import type { Context, DirectContext, StoreContext } from './context.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { idOf } from '#ops/store/kinds.ts';
 
-const defaultWait = '5m';
+export const defaultWait = '5m';
 
 /** Gets the typed arguments and options of its command, and returns the exit code, or nothing for 0. */
 type Run<C, A extends unknown[]> = (context: C, ...given: A) => Promise<number | void>;

@@ -318,6 +318,7 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   },
   reboot: { MACHINES: (r) => String(r.steps.length), DONE: 'done', STATE: outcomeText },
   'database-change': { SERVER: 'service', CHANGE: (r) => (r.upgrade ? `upgrade to ${r.upgrade.image}` : 'rotation'), STATE: outcomeText },
+  takeover: { STACK: 'stack', NODE: 'node_id', PHASE: 'phase', REASON: (r) => r.message ?? r.return_problem ?? r.problem ?? '' },
   'alert-channel': { NAME: 'name', HOST: 'host' },
   'alert-state': { NAME: 'name', OPEN: (r) => String(r.open.length) },
   move: { SERVICE: 'service', ID: 'move_id', FROM: 'from', TO: 'to', PHASE: (r) => r.phase ?? 'pending' },

@@ -1,11 +1,13 @@
-// stack deploy|pull|list|status|delete: manages services that are deployed together, from compose files.
-import type { Command } from '@commander-js/extra-typings';
+// stack deploy|pull|list|status|delete|hand-back: manages services that are deployed together, from compose files.
+import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { parseDuration } from '#model/core/duration.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { DeployInput } from '#ops/stacks/deploy.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
-import { collect, waitFlag } from '#cli/core/command.ts';
+import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import { withLocalDocker } from '#cli/images/local-docker.ts';
@@ -38,6 +40,11 @@ export function addStackCommands(program: Command, env: Environment): void {
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
+    .addOption(
+      new Option('--take-over', 'replace the containers of Docker Compose, and start them again if the stack does not get ready').conflicts(
+        'build',
+      ),
+    )
     .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
     .option('--ignore-data-on <node>', 'deploy without the existing data on this node; may be given more than once', collect)
     .addOption(allowFlag())
@@ -45,16 +52,22 @@ export function addStackCommands(program: Command, env: Environment): void {
     .addOption(waitFlag())
     .run(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
       const { keepImages } = flags;
+      const takeOver = flags.takeOver ? { timeoutMs: wait ?? parseDuration(defaultWait, '--wait') } : undefined;
       const { collectBundle } = await import('./compose-bundle.ts');
       const { localDirectories } = await import('./local-directories.ts');
       const directories = localDirectories(env);
       return withLocalDocker(env, context.signal, async (docker) => {
         const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
-        const input = { stack, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn };
+        const input = { stack, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn, takeOver };
         if (dryRun) return preview(context, input, { directories });
         const ports = { directories, findImage: docker.find };
         const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
-        return deploy(context, stack, run, { allowHostAccess, laterRevisions, timeoutMs: wait });
+        return deploy(context, stack, run, {
+          allowHostAccess,
+          laterRevisions,
+          isTakeover: takeOver !== undefined,
+          timeoutMs: takeOver?.timeoutMs ?? wait,
+        });
       });
     });
   addPull(stacks);
@@ -67,6 +80,14 @@ export function addStackCommands(program: Command, env: Environment): void {
     .description('show the services of a stack, and what they wait for')
     .run((context, stack) => status(context, stack));
   addStackControl(stacks);
+  stacks
+    .command('hand-back <stack>')
+    .description('delete a stack, and start the containers of Docker Compose that it has replaced; the data stays')
+    .option('--force', 'confirm it although the stack or the place of its data has changed since the takeover', false)
+    .run(async (context, stack, { force }) => {
+      printResult(context, await context.ops.handBackStack({ stack, force }), () => undefined);
+      return showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'returned' }), forEverMs);
+    });
   for (const [theirs, ours] of Object.entries(otherNames))
     stacks
       .command(`${theirs} [words...]`, { hidden: true })
@@ -113,7 +134,7 @@ async function deploy(
   context: Context,
   stack: string,
   run: (consent: Consent) => AsyncGenerator<StackEvent, Written[]>,
-  { timeoutMs, ...flags }: GrantFlags & { isStored?: boolean; timeoutMs: number | undefined },
+  { isTakeover, timeoutMs, ...flags }: GrantFlags & { isStored?: boolean; isTakeover?: boolean; timeoutMs: number | undefined },
 ): Promise<number> {
   const shown = progressContext(context);
   const deployed = await withConsent(context, flags, (consent) =>
@@ -123,6 +144,11 @@ async function deploy(
   printResult(context, deployed, () => undefined);
   const code = exitCodeOf(deployed);
   if (code !== exitCodes.done || timeoutMs === undefined) return code;
+  if (isTakeover) {
+    const taken = await showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'running' }), forEverMs);
+    if (taken === exitCodes.interrupted) context.terminal.err('to see its progress: photoncloud-ctl get takeovers\n');
+    if (taken !== exitCodes.done) return taken;
+  }
   const ended = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
   if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
   // The stack may have been deleted meanwhile, and the wait has already explained the failure.

@@ -46,9 +46,12 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   }
   if (existsSync(defaultConfigFile)) {
     terminal.err(`removing apps and rules${purge ? ', and deleting volumes' : ''}\n`);
-    await runProgram(join(release.dir, 'photoncloud-agent'), ['clean', ...(purge ? ['--volumes'] : [])]).catch((thrown: unknown) => {
-      throw new PhotonError('process_failed', asPhotonError(thrown).message, { next: 'Fix that, then run the command again' });
-    });
+    const said = await runProgram(join(release.dir, 'photoncloud-agent'), ['clean', ...(purge ? ['--volumes'] : [])]).catch(
+      (thrown: unknown) => {
+        throw new PhotonError('process_failed', asPhotonError(thrown).message, { next: 'Fix that, then run the command again' });
+      },
+    );
+    terminal.out(said);
   }
   // Also after an installation that failed before the machine joined.
   if (existsSync(unitFileOf(wireguardUnit))) await removeWireguard();

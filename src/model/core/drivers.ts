@@ -7,6 +7,7 @@ export const plainOptions = [
   'unset_env',
   'device_cgroup_rules',
   'ipc',
+  'container_name',
   'hostname',
   'domainname',
   'dns',

@@ -34,6 +34,7 @@ export interface RecordByKind {
   rebalance: t.Rebalance;
   reboot: t.RollingReboot;
   'database-change': t.DatabaseChange;
+  takeover: t.Takeover;
   'job-run': t.JobRun;
   'job-output': t.JobOutput;
   controller: t.Controller;
@@ -126,6 +127,7 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   rebalance: { title: 'Rebalance', path: 'rebalance' },
   reboot: { title: 'RollingReboot', path: 'reboot' },
   'database-change': { title: 'DatabaseChange', path: 'databases/{service}' },
+  takeover: { title: 'Takeover', path: 'takeovers/{stack}', aliases: ['takeovers'] },
   'job-run': { title: 'JobRun', path: 'jobs/{service}/{run_id}', aliases: ['jobrun', 'runs', 'job-runs'], operator: true },
   'job-output': { title: 'JobOutput', path: 'joboutput/{service}/{run_id}/{task}' },
   volume: { title: 'Volume', path: 'volumes/{service}/{slot}', aliases: ['volumes', 'vol'], operator: true },

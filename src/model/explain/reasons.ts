@@ -22,6 +22,7 @@ import { nodeReasons } from '#model/nodes/reasons.ts';
 import { placementReasons } from '#model/placement/reasons.ts';
 import { rebootReasons } from '#model/reboots/reasons.ts';
 import { secretReasons } from '#model/secrets/reasons.ts';
+import { stackReasons } from '#model/stacks/reasons.ts';
 import { distrustReasons, storeReasons } from '#model/store/reasons.ts';
 import { volumeReasons } from '#model/volumes/reasons.ts';
 
@@ -44,6 +45,7 @@ const reasons = {
   ...moveReasons,
   ...backupReasons,
   ...databaseReasons,
+  ...stackReasons,
   ...rebootReasons,
   ...installReasons,
   ...alertReasons,

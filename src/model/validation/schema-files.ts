@@ -47,6 +47,7 @@ export { default as service_instance } from '#schemas/service-instance.json' wit
 export { default as service_revision } from '#schemas/service-revision.json' with { type: 'json' };
 export { default as service_status } from '#schemas/service-status.json' with { type: 'json' };
 export { default as store_history } from '#schemas/store-history.json' with { type: 'json' };
+export { default as takeover } from '#schemas/takeover.json' with { type: 'json' };
 export { default as tls_report } from '#schemas/tls-report.json' with { type: 'json' };
 export { default as volume } from '#schemas/volume.json' with { type: 'json' };
 export { default as volume_order } from '#schemas/volume-order.json' with { type: 'json' };

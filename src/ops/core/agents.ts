@@ -11,7 +11,7 @@ import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import type { History } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
-import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
+import type { ComposeContainer, DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 
@@ -40,6 +40,8 @@ export interface Agents<Channel = unknown> {
   volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]>;
   /** Finds data of other programs. It needs the role `operator` for the cluster. */
   findData(nodeId: string, query: DataQuery, signal: AbortSignal): Promise<ForeignData[]>;
+  /** Lists the containers of projects of Docker Compose. It needs the same role. */
+  findContainers(nodeId: string, query: Omit<DataQuery, 'sources'>, signal: AbortSignal): Promise<ComposeContainer[]>;
   /** Checks whether Docker Compose has data of a project with the name of a stack. */
   hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean>;
   /** Lists the networks of other programs. It needs the role `operator` for the cluster. */

@@ -31,7 +31,7 @@ export async function* convertRecords(
   context: Pick<OpContext, 'parse' | 'person'>,
   { bundle, stack }: ConvertInput,
   running: readonly Service[],
-  place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'places' | 'taken'>>,
+  place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
   if (stack !== undefined) checkStackName(stack);
   // Loaded on demand: the schema of compose files is large.

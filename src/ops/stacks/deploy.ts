@@ -6,6 +6,7 @@ import { revisionOf } from '#model/apps/revision.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
+import { checkStackName } from '#model/stacks/rules.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type ImagesContext, sendBuiltImages } from '#ops/images/push.ts';
 import { type Change, plannedOf, grantSubject } from '#ops/write/change.ts';
@@ -31,7 +32,9 @@ import { serviceRows } from '#ops/apps/wait/services.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
 import { grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
-import { type DataChoice, twinsOf } from '#plan/stacks/existing-data.ts';
+import { type DataChoice, refusal, twinsOf } from '#plan/stacks/existing-data.ts';
+import { withAllowedName } from '#plan/stacks/container-names.ts';
+import { decideOldData, type OldProject, type PlannedTakeover, planTakeover } from '#plan/stacks/takeover.ts';
 import { withAttachment } from '#plan/stacks/external-networks.ts';
 import { lastUpdateOf } from '#plan/stacks/rollback.ts';
 import { describePublished } from '#plan/stacks/published.ts';
@@ -41,10 +44,12 @@ import { selectServices, type StackPart } from './control.ts';
 import { convertRecords } from './convert.ts';
 import { type Placed, placePaths, readFacts, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
-import { findExisting } from './existing.ts';
+import { checkNamedNodes, findExisting } from './existing.ts';
 import { findAttachments } from './external-networks.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
-import { planPulls } from './pulls.ts';
+import { planPulls, type PullInput } from './pulls.ts';
+import { requestReturn } from './hand-back.ts';
+import { findOldProject, readLastTakeover, requestTakeover, withOldImages, withTakenImages } from './take-over.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
 import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
@@ -58,6 +63,8 @@ export interface DeployInput extends Consent, DataChoice {
   prune?: boolean;
   /** Each service keeps the image that it has for its tag, whatever its `pull_policy` is. */
   keepImages?: boolean;
+  /** Replaces the containers that Docker Compose has for the files. They start again unless the stack is ready after `timeoutMs`. */
+  takeOver?: { timeoutMs: number } | undefined;
 }
 
 interface StackPlan extends Pick<Provision, 'writeShared'> {
@@ -66,28 +73,42 @@ interface StackPlan extends Pick<Provision, 'writeShared'> {
   left: Leftovers;
   placed: Placed;
   secrets: PlannedSecret[];
+  takeover: PlannedTakeover | undefined;
 }
 
 async function* planStack(
   context: StackContext,
-  { bundle, dataOn, ignoreDataOn, keepImages, prune, stack }: DeployInput,
+  { bundle, dataOn, ignoreDataOn, keepImages, prune, stack, takeOver }: DeployInput,
 ): AsyncGenerator<StackEvent, StackPlan> {
   await checkExists(context);
   const present = yield* readStack(context, stack);
   const services = recordsIn(present.services);
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
+  checkStackName(stack);
+  if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
   let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
   let ofData: LeftFacts | undefined;
+  let old: OldProject | undefined;
+  const last = await readLastTakeover(context, stack);
+  const done = services.length > 0 && last.record?.phase === 'running' ? last.record : undefined;
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
   const converted = yield* convertRecords(context, { bundle, stack }, services, async function* (first) {
     const { project, relative, services: desired } = first;
-    const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn };
+    const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn, isTakenOver: done !== undefined };
     const readImages = Object.keys(bundle.image_volumes ?? {});
     const facts = { ...given, desired, project, readImages, relative, ...(await readFacts(context, first)) };
     const pathsOf = ({ run }: Service) => ownField(bundle.image_volumes ?? {}, run?.image ?? '') as string[] | undefined;
     ofData = { ...facts, declared: new Map(desired.map((one) => [one.name, pathsOf(one)])), inactive: first.inactive };
-    const { desired: confined, notes, places, taken, warnings } = await findExisting(context, facts);
+    checkNamedNodes(facts);
+    old = yield* findOldProject(context, facts, { isAsked: takeOver !== undefined, last });
+    const {
+      desired: confined,
+      notes,
+      places,
+      taken,
+      warnings,
+    } = old ? { warnings: [], ...decideOldData(facts, old) } : await findExisting(context, facts);
     for (const message of warnings) yield { type: 'warning', message };
     for (const message of notes) yield { type: 'note', message };
     for (const twin of notes.length === 0 ? twinsOf(facts, others) : []) {
@@ -97,8 +118,13 @@ async function* planStack(
     const attached = yield* findAttachments(context, { ...facts, desired: confined, named: first.namedNetworks });
     const pinned = confined.map((one) => withAttachment(one, attached.get(one.name)));
     placed = yield* placePaths(context, relative, { ...facts, desired: pinned }, places);
-    return { places: placed.places, taken, attached };
+    return { places: placed.places, taken, attached, ...(old && { built: new Set(first.builds.map(({ image }) => image)) }) };
   });
+  if (old) converted.services = await withOldImages(context, stack, old, converted);
+  if (done) converted.services = yield* withTakenImages(done, converted, services);
+  const named = converted.services.map((service) => (ofData ? withAllowedName(service, ofData, others) : { service }));
+  for (const { warning: message } of named) if (message !== undefined) yield { type: 'warning', message };
+  converted.services = named.map(({ service }) => service);
   const kept = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...kept]))
     yield { type: 'warning', message };
@@ -112,13 +138,14 @@ async function* planStack(
   const stored = new Map(services.map((one) => [one.name, one]));
   const records = [...desired.services.map((one) => withStoredPin(one, stored.get(one.name))), ...policies];
   const supplied = secrets.map(({ value: _value, ...id }) => id);
-  const changes = yield* planPulls(context, {
+  const pulls: PullInput = {
     stack,
     manifests: records.map((record) => manifestOf(context, record, `stack ${stack}`)),
     plan: (manifests) => planChanges(context, manifests, { supplied }),
     policyOf: ({ name }) => (keepImages === true ? 'never' : converted.pullPolicies.get(name)),
     otherwise: 'To deploy with the images that the services have, add --keep-images',
-  });
+  };
+  const changes = old ? await pulls.plan(pulls.manifests) : yield* planPulls(context, pulls);
   refuseForeign(stack, changes);
   if (ofData) {
     await refuseSecondWriters(context, changes.filter(isService), ofData, others);
@@ -130,6 +157,14 @@ async function* planStack(
     placed,
     secrets,
     writeShared,
+    takeover:
+      old &&
+      takeOver &&
+      planTakeover(
+        old,
+        { stack, ...takeOver },
+        changes.filter(isService).map(({ record }) => record as Service),
+      ),
     left: leftoversOf({ services, policies: recordsIn(present.policies) }, desired, { prune: prune === true }),
   };
 }
@@ -139,29 +174,34 @@ async function* planStack(
  * @role viewer for stacks
  */
 export async function* diffStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
-  const { changes, left } = yield* planStack(context, input);
+  const { changes, left, takeover } = yield* planStack(context, input);
   const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
   if (Object.keys(input.bundle.built ?? {}).length > 0)
     warnings.push('The built images were not sent, so nodes may lack them in this preview');
+  if (takeover) warnings.push('The containers were not stopped, and their node may lack their images in this preview');
   return { ...(await previewChanges(context, changes, grantOptionsOf(input, left))), warnings };
 }
 
 /**
  * Deploys a compose file as a stack. Returns the written records, the current run of each job, and the deleted records; stops after a step
  * in which one has an `error`. Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to
- * another stack or to none, `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters` and
- * `checkLeftData`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
+ * another stack or to none, `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters`,
+ * `checkLeftData` and `findOldProject`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
+ * `takeOver` needs the role `operator` for the cluster; `waitTakeover` then shows its progress.
  * @role deployer for stacks, changes
  */
 export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),
   input: DeployInput,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const { changes, left, placed, present, secrets, writeShared } = yield* planStack(context, input);
+  const { changes, left, placed, present, secrets, takeover, writeShared } = yield* planStack(context, input);
   const options = grantOptionsOf(input, left);
   const grants = await confirmedGrants(context, changes.map(grantSubject), options);
   const { built = {} } = input.bundle;
-  refuseUnseenImages(changes, grants, Object.values(built));
+  refuseUnseenImages(changes, grants, [
+    ...Object.values(built),
+    ...(takeover?.record.containers.flatMap(({ image }) => image ?? []) ?? []),
+  ]);
   refuseUnsent(input.stack, grants, placed);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const services = changes.filter(isService).map(({ record }) => record as Service);
@@ -174,7 +214,10 @@ export async function* deployStack(
   const others = (await secretNames(context, input.stack)).filter((name) => !secrets.some((one) => one.name === name));
   await writeShared();
   await putSecrets(context, input.stack, secrets);
+  // First, because its record keeps the services from starting.
+  if (takeover) await requestTakeover(context, takeover);
   const written = yield* write(context, await withLastUpdate(context, changes, recordsIn(present.services)), options, grants);
+  if (takeover && !isComplete(written)) await requestReturn(context, input.stack, 'not all records of the stack were written');
   if (!isComplete(written)) return written;
   for (const { name, run } of services)
     if (run?.publish) yield { type: 'note', message: `${name} publishes ${describePublished(run).join(', ')}` };

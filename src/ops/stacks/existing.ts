@@ -8,13 +8,18 @@ import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import { decideExisting, type Existing, type ExistingFacts, hasRun, ignoring, refusal, searchFor } from '#plan/stacks/existing-data.ts';
 
-const limits = { limitMs: 45_000, atOnce: 32 };
+/** How long a node may search. */
+export const answerMs = 45_000;
+
+/** Throws `invalid_argument` if an option names a node that does not exist. */
+export function checkNamedNodes({ dataOn = [], ignoreDataOn = [], nodes }: ExistingFacts): void {
+  const unknown = [...dataOn, ...ignoreDataOn].find((id) => !nodes.some((node) => node.node_id === id));
+  if (unknown !== undefined) throw refusal(`there is no node ${unknown}`, 'List the nodes: photoncloud-ctl get nodes');
+}
 
 /** Returns the data that the services get. Throws `invalid_argument` as `warningsFor` and `decideExisting`. */
 export async function findExisting(context: AgentsContext, facts: ExistingFacts): Promise<Existing & { warnings: string[] }> {
   const { dataOn = [], desired, ignoreDataOn = [], mayGrant, project, stack } = facts;
-  const unknown = [...dataOn, ...ignoreDataOn].find((id) => !facts.nodes.some((node) => node.node_id === id));
-  if (unknown !== undefined) throw refusal(`there is no node ${unknown}`, 'List the nodes: photoncloud-ctl get nodes');
   const search = searchFor(facts);
   const { services, sources } = search;
   // No agent has run on a node without a heartbeat.
@@ -46,7 +51,9 @@ export async function askAll<T>(
 ): Promise<{ answers: Map<string, T>; errors: Map<string, PhotonError> }> {
   if (nodes.length === 0) return { answers: new Map(), errors: new Map() };
   const ids = nodes.map(({ node_id: id }) => id);
-  return withAgents(context, (agents) => askEachNode(context, ids, limits, (id, signal) => ask(agents, id, signal)));
+  return withAgents(context, (agents) =>
+    askEachNode(context, ids, { limitMs: answerMs, atOnce: 32 }, (id, signal) => ask(agents, id, signal)),
+  );
 }
 
 /** Returns a warning for each node without an answer. Throws `invalid_argument` if the answer is needed, and the node can give it later. */

@@ -80,7 +80,11 @@ async function readFacts(context: SecretsContext, changes: readonly Change[], { 
 }
 
 /** Returns the registries' answers by service. A controller asks them, because only it has the logins. */
-async function askRegistries(context: SecretsContext, stack: string, tags: readonly ServiceTag[]): Promise<Map<string, ImageAnswer>> {
+export async function askRegistries(
+  context: SecretsContext,
+  stack: string,
+  tags: readonly ServiceTag[],
+): Promise<Map<string, ImageAnswer>> {
   if (tags.length === 0) return new Map();
   const answers = await withSecrets(context, (secrets) => secrets.digestsOf(stack, tags)).catch((thrown: unknown) => {
     if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;

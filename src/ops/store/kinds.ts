@@ -54,6 +54,7 @@ export function writerOf(kind: Kind): string {
   if (kind === 'rebalance') return 'photoncloud-ctl rebalance';
   if (kind === 'reboot') return 'photoncloud-ctl node reboot';
   if (kind === 'database-change') return 'photoncloud-ctl db upgrade and db rotate';
+  if (kind === 'takeover') return 'photoncloud-ctl stack deploy --take-over';
   if (kind === 'alert-channel') return 'photoncloud-ctl alert add';
   return kind === 'event' ? 'controllers and agents' : 'the controller';
 }

@@ -13,7 +13,7 @@ import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import { type History, usageByService } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
-import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
+import type { ComposeContainer, DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { putAs } from './context.ts';
 
@@ -27,6 +27,7 @@ export interface MemoryNode {
   volumes?: NodeVolume[];
   foreign?: ForeignData[];
   networks?: ExternalNetwork[];
+  containers?: ComposeContainer[];
   system?: OsFacts;
   paths?: (peers: readonly string[]) => PathFacts[];
   /** Ids of pushed images. */
@@ -89,6 +90,10 @@ export class MemoryAgents implements Agents<never> {
   async findData(nodeId: string, { projects, sources }: DataQuery): Promise<ForeignData[]> {
     const { foreign = [] } = this.#node(nodeId);
     return foreign.filter(({ source, uses }) => sources.includes(source) || uses.some(({ project }) => projects.includes(project)));
+  }
+
+  async findContainers(nodeId: string, { projects }: Omit<DataQuery, 'sources'>): Promise<ComposeContainer[]> {
+    return (this.#node(nodeId).containers ?? []).filter((one) => one.is_here || projects.includes(one.project));
   }
 
   async hasProject(nodeId: string, stack: string): Promise<boolean> {

@@ -28,7 +28,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.volumes.pool run.volumes.size_bytes
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid
       run.secrets.gid run.secrets.on_change run.secrets.signal run.secrets.variables
-      run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares
+      run.container_name run.hostname run.domainname run.dns run.dns_search run.dns_options run.tty run.stdin_open run.cpu_shares
       run.cpuset run.memory_reservation_bytes run.log_file_bytes run.log_files run.tmpfs.options run.devices.permissions
       run.external_networks.aliases run.external_networks.address
       run.publish.port run.publish.protocol run.attached run.join.network run.join.pid

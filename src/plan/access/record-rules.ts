@@ -117,6 +117,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   'service-address': { isSeen: (scope, shown) => scope.hasService(shown.fields()?.['service']) },
   'revoked-certificate': { isSeen: (scope, shown) => isAbout(scope, shown.fields()?.['subject']) },
   quota: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
+  takeover: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
   event: { isSeen: (scope, shown) => scope.hasService(shown.ids['kind'] === 'service' ? shown.ids['id'] : shown.fields()?.['service']) },
   // A login for all stacks holds for these too.
   secret: {
@@ -149,7 +150,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
 function isAbout(scope: StackScope, subject: unknown): boolean {
   const [, kind = '', id] = /^(?:spiffe:\/\/photoncloud\/[^/]+\/)?([a-z-]+)\/([^/ ]+)/.exec(String(subject)) ?? [];
   if (kind === 'secret') return scope.hasStack(id) && String(subject).startsWith(`secret/${id}/`);
-  if (kind === 'quota') return scope.hasStack(id);
+  if (kind === 'quota' || kind === 'takeover') return scope.hasStack(id);
   return (
     ['service', 'grant', 'instance', 'job-run', 'backup-request', 'database-change', 'volume', 'policy'].includes(kind) &&
     scope.hasService(id)

@@ -36,7 +36,10 @@ export function ruleAgainstPushes(policy: NodePolicy): 'registries' | 'signed_by
 }
 
 /** Returns why the node's policy forbids users a function of its agent; undefined if it allows it. */
-export function functionRefusal(asked: PolicySwitch | 'push', policy: NodePolicy): string | undefined {
+export function functionRefusal(asked: PolicySwitch | 'push' | 'takeover', policy: NodePolicy): string | undefined {
+  // No entry of a list of host access covers the containers of other programs.
+  if (asked === 'takeover')
+    return policy.host_access ? 'the policy of this node does not allow it (policy.host_access)' : functionRefusal('volumes', policy);
   const against = asked === 'push' ? ruleAgainstPushes(policy) : policy[asked] === false ? asked : undefined;
   return against && `the policy of this node does not allow it (policy.${against})`;
 }

@@ -31,7 +31,18 @@ export function isOneOff({ kind, metadata }: Service): boolean {
 /** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */
 const longestStart = 44;
 const notInherited = [...serviceOnly, 'aliases', 'databases', 'drain_s', 'traffic', 'schedule', 'udp_ports'];
-const notInheritedOfRun = ['args', 'command', 'host_port', 'image_volumes', 'publish', 'restart_policy', 'tty', 'stdin_open', 'attached'];
+const notInheritedOfRun = [
+  'args',
+  'command',
+  'host_port',
+  'image_volumes',
+  'publish',
+  'restart_policy',
+  'tty',
+  'stdin_open',
+  'attached',
+  'container_name',
+];
 
 function without<T extends object>(record: T, fields: readonly string[]): Partial<T> {
   return Object.fromEntries(Object.entries(record).filter(([field]) => !fields.includes(field))) as Partial<T>;

@@ -34,6 +34,8 @@ export interface ExistingFacts extends PlaceFacts, DataChoice {
   relative: readonly RelativePath[];
   /** The images whose volumes the client has read. Any other may have none. */
   readImages: readonly string[];
+  /** The stack replaces containers of Docker Compose, or has replaced them. */
+  isTakenOver?: boolean;
 }
 
 /** A mount of the compose files. Without `source`, it is an anonymous volume. */
@@ -119,7 +121,7 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
   const ofCompose: Finding[] = [];
   for (const service of facts.desired) {
     const mounts = [...namedMounts(service, facts), ...anonymousMounts(service, facts, answers)];
-    const mayBeBound = mounts.length > 0 || companionsOf(service, facts).length > 0;
+    const mayBeBound = facts.isTakenOver || mounts.length > 0 || companionsOf(service, facts).length > 0;
     const taken: Taken = { volumes: new Map(), node: mayBeBound ? keptNode(service, facts) : undefined };
     const chosen: Finding[] = [];
     for (const mount of mounts) {
@@ -212,7 +214,7 @@ function take(
     existing.places.set(relative.path, { source, origin: `${facts.stack}:${relative.name}`, ...constraintFor(ids) });
   } else if (needsPin(mount, allowedFor(service, facts))) taken.node = node.node_id;
   if (!isPath(source) && !isExternal) taken.volumes.set(target, { source, origin: originOf(mount) });
-  const old = isWritten ? uses.filter((use) => isUseOf(mount, use, facts)).map(({ container }) => container) : [];
+  const old = isWritten && !facts.isTakenOver ? uses.filter((use) => isUseOf(mount, use, facts)).map(({ container }) => container) : [];
   const next =
     old.length > 0 ? `. Once it works, remove the old container there, so that it never starts again: docker rm ${old.join(' ')}` : '';
   existing.notes.push(escapeInvisible(`${service.name} uses the existing ${source} on ${node.node_id} for ${target}${next}`));
@@ -418,9 +420,11 @@ function fits({ isExternal, relative, service, source }: Mount, found: string): 
 }
 
 function refuseWriters({ isWritten, service }: Mount, source: string | undefined, { node_id: id }: Node, answers: Answers): void {
-  const writers = answers.get(id)?.find((one) => one.source === source)?.writers ?? [];
-  if (isWritten && writers.length > 0)
-    throw refusal(`the container ${writers.join(', ')} on ${id} writes to ${source}, as ${service.name} would`, howToStop(writers));
+  const { uses = [], writers = [] } = answers.get(id)?.find((one) => one.source === source) ?? {};
+  if (!isWritten || writers.length === 0) return;
+  const isOfProject = writers.every((one) => uses.some(({ container }) => container === one));
+  const next = isOfProject ? `To replace its project, add --take-over. Otherwise: ${howToStop(writers)}` : howToStop(writers);
+  throw refusal(`the container ${writers.join(', ')} on ${id} writes to ${source}, as ${service.name} would`, next);
 }
 
 /** Returns the other stacks that have the same services and images as a new one, and volumes with data. `all`: the cluster's services. */

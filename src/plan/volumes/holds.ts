@@ -38,7 +38,7 @@ interface User {
   job?: unknown;
 }
 
-/** Returns all holds of a cluster: those of moves, restores, backups, jobs and a new machine. */
+/** Returns all holds of a cluster: those of moves, restores, backups, takeovers, jobs and a new machine. */
 export function holdsOf(tables: ClusterTables): Hold[] {
   const moves = [...tables.moves.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   const backups = [...tables.backups.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.running?.held_at));
@@ -46,6 +46,7 @@ export function holdsOf(tables: ClusterTables): Hold[] {
   return [
     ...moves.flatMap(({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? []),
     ...ofBackups,
+    ...holdsOfTakeovers(tables),
     ...holdsOfNewMachine(tables),
     ...[...tables.jobRuns.keys()].sort().flatMap((job) => holdOfJob(tables, job) ?? []),
   ];
@@ -65,6 +66,16 @@ function holdOfJob(tables: ClusterTables, name: string): Hold | undefined {
   const runs = [...(tables.jobRuns.get(name)?.values() ?? [])].map(({ record }) => record);
   const isActive = runs.some(({ revision, state = 'pending' }) => revision !== undefined && ['pending', 'running'].includes(state));
   return isActive ? { service, slots: [], node: undefined, volumes: [], reason: explain('held_for_job', { job: name }) } : undefined;
+}
+
+/** Returns the holds that keep a stack from running while the containers that it replaces may run. */
+function holdsOfTakeovers({ services, takeovers }: ClusterTables): Hold[] {
+  return [...takeovers.values()].flatMap(({ record: { node_id: node, phase, stack } }) => {
+    if (phase !== 'preparing' && phase !== 'stopping' && phase !== 'returning') return [];
+    const reason = explain('held_for_takeover', { node, stack });
+    const held = [...services.values()].filter(({ record }) => record.stack === stack);
+    return held.map(({ record }) => ({ service: record.name, slots: [], node, volumes: [], reason }));
+  });
 }
 
 /** Returns the holds that keep apps from starting empty on the machine that has restored the cluster. */

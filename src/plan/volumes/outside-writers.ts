@@ -1,8 +1,11 @@
 // Decides that no app starts on data to which a container outside of the cluster writes, and checks what agents report of such data. Pure.
 import { PhotonError } from '#model/core/errors.ts';
 import { isMachineFile } from '#model/volumes/mounts.ts';
+import type { OldContainer } from '#model/stacks/takeover.ts';
 import { isObject } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { imageReference } from '#model/apps/startable.ts';
+import { isImageId } from '#plan/images/reference.ts';
 
 /** Asks for volumes and paths, and for all that the containers of a project of Docker Compose mount. */
 export interface DataQuery {
@@ -10,6 +13,24 @@ export interface DataQuery {
   projects: string[];
   /** Also selects the projects that were started in this directory. */
   directory: string;
+  /** Asks for the containers of these projects instead. */
+  containers?: true;
+}
+
+/** A container of a service of Docker Compose, running or not. */
+export interface ComposeContainer extends Pick<OldContainer, 'id' | 'is_running' | 'name' | 'restart'> {
+  project: string;
+  /** As the compose files name it. */
+  service: string;
+  /** Its project was started in the directory of the query. */
+  is_here: boolean;
+  /** As the compose files named it. */
+  image: string;
+  image_id: string;
+  /** Of its image, as `NAME@sha256:…`. */
+  digests: string[];
+  /** Its writable volumes and bind mounts, without system paths. */
+  written: { source: string; target: string }[];
 }
 
 /** A path that exists, or a volume that the cluster did not create. */
@@ -70,4 +91,13 @@ export function isForeignData(value: unknown): value is ForeignData {
     isObject(use) && [use['container'], use['project'], use['service']].every(isName) && isPath(use['target']);
   const { is_empty: isEmpty, source, uses, writers } = isObject(value) ? value : {};
   return isSource(source) && typeof isEmpty === 'boolean' && isListOf(isName, writers) && isListOf(isUse, uses);
+}
+
+/** Checks an answer. Its other fields are checked as part of a record. */
+export function isComposeContainer(value: unknown): value is ComposeContainer {
+  const isImage = (one: unknown): boolean => typeof one === 'string' && imageReference.test(one);
+  const isMount = (one: unknown): boolean => isObject(one) && isSource(one['source']) && isPath(one['target']);
+  const { digests, image, image_id: id, name, project, service, written } = isObject(value) ? value : {};
+  const hasImage = isImage(image) && typeof id === 'string' && isImageId(id) && isListOf(isImage, digests);
+  return [name, project, service].every(isName) && hasImage && isListOf(isMount, written);
 }

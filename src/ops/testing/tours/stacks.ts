@@ -48,4 +48,11 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual((await collect(ops.stackVariables(context, { stack }))).result, [{ service: 'shop-db', variables: {} }]);
   assert.equal((await collect(ops.deleteStack(context, { stack, force: true }))).result[0]?.action, 'deleted');
   assert.deepEqual(await ops.listStacks(context), []);
+
+  const takeover = { stack, node_id: 'a', project: stack, containers: [], services: {}, timeout_s: 300, since: '2026-12-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'takeover', stack), { ...takeover, phase: 'starting' });
+  assert.equal((await ops.handBackStack(context, { stack })).changed, true);
+  await putAs(context, keyOf('demo', 'takeover', stack), { ...takeover, phase: 'returned', failed_service: 'shop-db' });
+  const { result } = await settle(context, collect(ops.waitTakeover(context, { stack, until: 'running' })));
+  assert.deepEqual([result.outcome, result.unfinished], ['failed', ['shop-db']]);
 };

@@ -22,6 +22,7 @@ export const clusterActionKinds = {
   rebalance_advance: 'begin or end steps of the rebalance',
   reboot_advance: 'continue the rolling reboot',
   database_advance: 'continue the upgrade or the rotation of a database server',
+  takeover_advance: 'continue a takeover from Docker Compose, or the way back',
   job_schedule: 'start a scheduled run',
   job_advance: 'advance a run of a job: start its tasks, record their ends',
   instance_create: 'start an instance',

@@ -62,6 +62,8 @@ export interface ClusterTables {
   readonly backupRequests: Map<string, Map<string, Entry<t.BackupRequest>>>;
   /** By server. */
   readonly databaseChanges: Map<string, Entry<t.DatabaseChange>>;
+  /** By stack. */
+  readonly takeovers: Map<string, Entry<t.Takeover>>;
   /** Virtual addresses of services. */
   readonly addresses: Map<string, Entry<t.ServiceAddress>>;
   readonly policies: Map<string, Entry<t.MTLSPolicy>>;
@@ -225,6 +227,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     backupTargets: new Map(),
     backupRequests: new Map(),
     databaseChanges: new Map(),
+    takeovers: new Map(),
     addresses: new Map(),
     policies: new Map(),
     reports: new Map(),
@@ -310,6 +313,7 @@ const flatTables: { [K in Kind]?: TableName<Map<string, Entry<RecordByKind[K]>>>
   'revoked-certificate': 'revoked',
   'backup-target': 'backupTargets',
   'database-change': 'databaseChanges',
+  takeover: 'takeovers',
   'service-address': 'addresses',
   policy: 'policies',
   controller: 'controllers',

@@ -48,6 +48,8 @@ export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, suc
   return [
     ...placed,
     ...entriesOf(tables.orders).filter(onLost).map(remove),
+    // Their containers are lost, and one that has not ended would delete its stack.
+    ...[...tables.takeovers.values()].filter(onLost).map(remove),
     ...movesOf(tables)
       .filter(({ record }) => lost.has(record.to))
       .map(remove),

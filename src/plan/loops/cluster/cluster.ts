@@ -37,6 +37,7 @@ import { planMoves } from '#plan/moves/moves.ts';
 import { planBackups } from '#plan/backups/schedule.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
+import { advanceTakeovers } from '#plan/stacks/takeover-steps.ts';
 import { advanceRollingReboot } from '#plan/reboots/advance.ts';
 
 /** A plan, and what the controller must remember for the next one. */
@@ -81,6 +82,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
     }
   }
   advanceDatabaseChanges(context);
+  advanceTakeovers(context);
   planBackups(context);
   forgetVolumes(context);
   planRunSpecs(context);

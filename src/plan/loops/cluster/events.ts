@@ -38,6 +38,7 @@ const rows: Record<ClusterActionKind, Row> = {
   order_close: { none: 'bookkeeping: the end of the move has an event' },
   rebalance_advance: { none: 'the instances and the moves of its steps have the events' },
   reboot_advance: { none: 'the drain, the loss and the return of each node have the events' },
+  takeover_advance: { none: 'its record shows each phase, and its services have the events' },
   database_advance: { none: 'its runs and rollouts have the events' },
   job_schedule: runEvents,
   job_advance: (done) => [...withoutDigest(done), ...runEvents(done), ...madeInstances(done), ...deleted(done)],

@@ -1,0 +1,121 @@
+// Stops the containers of Docker Compose that a stack replaces, and starts them again.
+// Guarantees: removes nothing, and changes only containers of Docker Compose. A container has no restart policy from before its stop until
+// its service has no container here: otherwise Docker would start one with `restart: always` after a reboot.
+import type Docker from 'dockerode';
+import type { OldContainers } from '#agent/core/driver.ts';
+import { failedTo } from '#agent/drivers/docker/api/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { type OldContainer, stagesOf, takenOverSuffix } from '#model/stacks/takeover.ts';
+import type { NodePorts } from '#platform/ports.ts';
+import { dockerClient, type EngineSocket } from './client.ts';
+import { labelsOf } from './container-spec.ts';
+import { placeInCompose, restartOf } from './foreign-data.ts';
+
+type Options = Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId'> & EngineSocket;
+
+const againMs = 250;
+/** How long a container waits for the health of those that it depends on. */
+const healthMs = 120_000;
+/** A container that can't run usually exits within this time. */
+const settleMs = 2000;
+
+export class DockerOldContainers implements OldContainers {
+  readonly #options: Options;
+  readonly #docker: Docker;
+  /** Without a timeout: a container has its own time to stop. */
+  readonly #patient: Docker;
+
+  constructor(options: Options) {
+    this.#options = options;
+    this.#docker = dockerClient({ ...options, timeout: 120_000 });
+    this.#patient = dockerClient(options);
+  }
+
+  async stop(containers: readonly OldContainer[], signal: AbortSignal): Promise<void> {
+    const listed = await this.#list();
+    for (const one of containers) requireOfCompose(one, listed);
+    for (const one of containers) await this.#change(one, 'no', one.name + takenOverSuffix);
+    for (const stage of stagesOf(containers).reverse())
+      await Promise.all(
+        stage.map(async (one) => {
+          if (!(await this.#inspect(one)).State.Running) return;
+          const stopped = this.#patient.getContainer(one.id).stop({ abortSignal: signal });
+          // It may have exited meanwhile.
+          await stopped.catch(
+            async (error: unknown) => (await this.#inspect(one)).State.Running && failedTo(`stop container ${one.name}`)(error),
+          );
+        }),
+      );
+  }
+
+  async start(containers: readonly OldContainer[], signal: AbortSignal): Promise<void> {
+    const { clock, clusterId, nodeId } = this.#options;
+    const isSuccessor = ({ Labels }: Docker.ContainerInfo): boolean => {
+      const { cluster, node, service } = labelsOf(Labels);
+      return cluster === clusterId && node === nodeId && containers.some((one) => one.service === service);
+    };
+    // The controller deletes the records of instances on a lost node, which still runs them when it returns.
+    while ((await this.#list()).some(isSuccessor)) await clock.sleep(againMs, signal);
+    const problems = new Map<OldContainer, string>();
+    const attempt = (one: OldContainer, step: () => Promise<void>): Promise<unknown> =>
+      step().catch((thrown: unknown) => {
+        const { code, message } = asPhotonError(thrown);
+        if (signal.aborted || code === 'engine_unreachable') throw thrown;
+        problems.set(one, message);
+      });
+    for (const stage of stagesOf(containers)) {
+      const isNeeded = containers.some((other) => other.is_running && stage.every((one) => one.stage < other.stage));
+      await Promise.all(stage.map((one) => attempt(one, () => this.#restore(one, isNeeded, signal))));
+    }
+    await clock.sleep(settleMs, signal);
+    for (const one of containers.filter((other) => other.is_running && !problems.has(other))) {
+      const { ExitCode: code, Restarting: isRestarting, Running: isRunning } = (await this.#inspect(one)).State;
+      if (!isRunning || isRestarting) problems.set(one, `container ${one.name} has exited with ${code}`);
+    }
+    if (problems.size > 0) throw new PhotonError('process_failed', [...problems.values()].join('; '));
+  }
+
+  async #restore(one: OldContainer, isNeeded: boolean, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
+    const listed = await this.#list();
+    // A stopped container may have been pruned, and is not missed.
+    if (!one.is_running && !listed.some(({ Id }) => Id === one.id)) return;
+    requireOfCompose(one, listed);
+    await this.#change(one, one.restart, one.name);
+    if (!one.is_running) return;
+    if (!(await this.#inspect(one)).State.Running)
+      await this.#docker
+        .getContainer(one.id)
+        .start()
+        .catch(failedTo(`start container ${one.name}`));
+    const untilMs = clock.monotonic() + (isNeeded ? healthMs : 0);
+    while (clock.monotonic() < untilMs && (await this.#inspect(one)).State.Health?.Status === 'starting')
+      await clock.sleep(againMs, signal);
+  }
+
+  async #change(one: OldContainer, restart: string, name: string): Promise<void> {
+    const [found, container] = [await this.#inspect(one), this.#docker.getContainer(one.id)];
+    const [policy, retries = 0] = restart.split(':');
+    if (restartOf(found.HostConfig) !== restart)
+      await container
+        .update({ RestartPolicy: { Name: policy, MaximumRetryCount: Number(retries) } })
+        .catch(failedTo(`change the restart policy of container ${one.name}`));
+    if (found.Name !== `/${name}`) await container.rename({ name }).catch(failedTo(`rename a container to ${name}`));
+  }
+
+  #inspect({ id, name }: OldContainer): Promise<Docker.ContainerInspectInfo> {
+    return this.#docker
+      .getContainer(id)
+      .inspect()
+      .catch(failedTo(`inspect container ${name}`));
+  }
+
+  #list(): Promise<Docker.ContainerInfo[]> {
+    return this.#docker.listContainers({ all: true }).catch(failedTo('list the containers'));
+  }
+}
+
+function requireOfCompose({ id, name }: OldContainer, listed: readonly Docker.ContainerInfo[]): void {
+  if (!listed.some((one) => one.Id === id && placeInCompose(one).service !== ''))
+    throw new PhotonError('not_found', `container ${name} of Docker Compose was removed or replaced`);
+}

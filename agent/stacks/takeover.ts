@@ -1,0 +1,40 @@
+// The orders that stop the containers of Docker Compose for a stack, and start them again.
+// Guarantees: stops nothing unless the node's policy allows a takeover, and the images that it would push.
+import type { AgentConfig } from '#agent/config/config.ts';
+import type { OldContainers } from '#agent/core/driver.ts';
+import type { PushedImages } from '#agent/images/pushed-images.ts';
+import type { OrderHandlers } from '#agent/volumes/orders/handler.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
+
+export interface TakeoverParts {
+  config: AgentConfig;
+  oldContainers: OldContainers | undefined;
+  pushed: Pick<PushedImages, 'adopt'> | undefined;
+}
+
+export function takeoverHandlers({ config: { policy }, oldContainers, pushed }: TakeoverParts): OrderHandlers {
+  if (!oldContainers) return {};
+  const check = (asked: 'push' | 'takeover'): void => {
+    const refusal = functionRefusal(asked, policy);
+    if (refusal !== undefined) throw new PhotonError('policy_refused', refusal);
+  };
+  return {
+    take_over: {
+      run: async ({ order: { containers = [] }, signal }) => {
+        check('takeover');
+        for (const image of new Set(containers.flatMap((one) => one.image ?? []))) {
+          check('push');
+          await pushed?.adopt(image);
+        }
+        return void (await oldContainers.stop(containers, signal));
+      },
+    },
+    hand_back: {
+      run: async ({ order: { containers = [] }, signal }) => {
+        check('takeover');
+        return void (await oldContainers.start(containers, signal));
+      },
+    },
+  };
+}

@@ -1,0 +1,153 @@
+// The part of a deployment that finds the containers of Docker Compose for its files, and requests their takeover.
+// Guarantees: only `requestTakeover` writes. Only the machine of the command is asked, and the nodes that the operator names.
+import type { Conversion } from '#compose/convert.ts';
+import { count } from '#model/core/count.ts';
+import { driverOfRun } from '#model/core/drivers.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service, Takeover } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import { isUnderWay } from '#model/stacks/takeover.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
+import { commitWrite } from '#ops/store/audited-commit.ts';
+import { validated } from '#ops/store/change.ts';
+import { readOne, readRecords } from '#ops/store/read.ts';
+import { modRevisionOf, recordIn } from '#plan/core/entries.ts';
+import { lacksDriver } from '#plan/placement/filters.ts';
+import { imageNameOf } from '#plan/stacks/built-images.ts';
+import { type ExistingFacts, ignoring, refusal, searchFor } from '#plan/stacks/existing-data.ts';
+import {
+  checkMounts,
+  checkProject,
+  type OldProject,
+  oldDigestOf,
+  type PlannedTakeover,
+  projectAmong,
+  withOldImage,
+  withTakenImage,
+} from '#plan/stacks/takeover.ts';
+import { answerMs, askAll } from './existing.ts';
+import { askRegistries } from './pulls.ts';
+
+/** Reads the last takeover of a stack. Throws `conflict` if it is under way. */
+export async function readLastTakeover(context: OpContext, stack: string): Promise<OldProject['last']> {
+  const found = await readOne(context, 'takeover', [stack]);
+  const record = recordIn(found);
+  if (record && isUnderWay(record))
+    throw new PhotonError(
+      'conflict',
+      `the takeover of the stack ${stack} has not ended: ${record.message ?? record.phase}; nothing was written`,
+      {
+        next: `It continues by itself: photoncloud-ctl get takeovers. To cancel it: photoncloud-ctl stack hand-back ${stack}`,
+      },
+    );
+  return { record, modRevision: modRevisionOf(found) };
+}
+
+/**
+ * Returns the project that a new stack replaces; undefined for any other deployment. Throws `invalid_argument` if it can't be taken over,
+ * or if it runs in the directory of the files and the user has not asked for a takeover.
+ */
+export async function* findOldProject(
+  context: AgentsContext,
+  facts: ExistingFacts,
+  { isAsked, last }: { isAsked: boolean; last: OldProject['last'] },
+): AsyncGenerator<MessageEvent, OldProject | undefined> {
+  const { dataOn = [], ignoreDataOn = [], machineId, mayGrant, present, project, stack } = facts;
+  if (isAsked && !mayGrant) throw refusal('only an operator can take over containers', 'Ask an operator to deploy the stack');
+  if (isAsked && present.length > 0) {
+    if (last.record?.phase !== 'running')
+      throw refusal(
+        `the stack ${stack} exists already`,
+        `Delete it first, which keeps its data: photoncloud-ctl stack delete ${stack} --wait`,
+      );
+    yield { type: 'note', message: `The stack ${stack} has taken over its containers before, so this is an update` };
+  }
+  if (!mayGrant || present.length > 0) return undefined;
+  const isNamed = isAsked && dataOn.length > 0;
+  const nodes = facts.nodes
+    .filter(({ machine_id: machine, node_id: id }) => (isNamed ? dataOn.includes(id) : machine !== undefined && machine === machineId))
+    .filter((one) => one.last_heartbeat !== undefined && !ignoreDataOn.includes(one.node_id) && !lacksDriver(one, driverOfRun({})));
+  const query = { projects: isAsked ? [stack, project.name] : [], directory: project.directory };
+  const { answers, errors } = await askAll(context, nodes, (agents, id, signal) => agents.findContainers(id, query, signal));
+  for (const [id, { message }] of isAsked ? errors : [])
+    throw refusal(`could not ask ${id} for its containers: ${message}`, 'Repair that; or stop the project, and deploy without --take-over');
+  const found = nodes.filter(({ node_id: id }) => answers.get(id)?.some((one) => isAsked || one.is_running));
+  const [node] = found;
+  if (!node && !isAsked) return undefined;
+  if (!node)
+    throw refusal(
+      `Docker Compose has no container of the project ${project.name} on ${nodes.map(({ node_id: id }) => id).join(', ') || 'a node of this machine'}`,
+      'If it runs on another node, add --data-on NODE. Otherwise leave out --take-over',
+    );
+  if (isNamed && found.length > 1) throw refusal('several nodes have containers of the project', 'Name only one with --data-on');
+  const containers = projectAmong(answers.get(node.node_id) ?? [], facts);
+  if (!isAsked && !containers.some((one) => one.is_running)) return undefined;
+  const title = `Docker Compose has ${count(containers.length, 'container')} of the project ${containers[0]?.project} on ${node.node_id}`;
+  yield { type: 'note', message: `${title}:` };
+  for (const { image, is_running: isRunning, name, written } of containers) {
+    const data = written.map(({ source, target }) => `${source} at ${target}`);
+    yield { type: 'note', message: `  ${name}: ${[isRunning ? 'running' : 'stopped', image, ...data].join(', ')}` };
+  }
+  if (!isAsked)
+    throw refusal(
+      `Docker Compose runs the project in ${project.directory}`,
+      `To replace its containers and keep their data, add --take-over. To run a copy beside them, choose another name for the stack, and add ${ignoring(found)}`,
+    );
+  checkProject({ node, containers }, facts, await readRecords(context, 'takeover'));
+  const { sources } = searchFor({ ...facts, dataOn: [node.node_id] });
+  const ask = (agents: Agents) =>
+    withTimeLimit(context, answerMs, (signal) => agents.findData(node.node_id, { ...query, sources }, signal));
+  return { node, containers, last, data: await withAgents(context, ask) };
+}
+
+/** Returns the services with the images of the containers that they are about to replace. Throws as `checkMounts` and `withOldImage`. */
+export async function withOldImages(
+  context: SecretsContext,
+  stack: string,
+  old: OldProject,
+  { builds, services }: Conversion,
+): Promise<Service[]> {
+  checkMounts(old, services);
+  const built = builds.map(({ image }) => image);
+  const pulled = services.filter((one) => oldDigestOf(old, one, built) !== undefined);
+  const answers = await askRegistries(
+    context,
+    stack,
+    pulled.map(({ name, run }) => ({ service: name, image: run?.image ?? '' })),
+  );
+  return services.map((service) => {
+    // With containerd's image store, an image that no registry has gets a digest too.
+    const isRefused = 'refusal' in (answers.get(service.name) ?? {});
+    return withOldImage(old, service, built, isRefused ? undefined : oldDigestOf(old, service, built));
+  });
+}
+
+/** Returns the services of a later deployment with the images that they have by id since the takeover, and says so. */
+export function* withTakenImages(
+  takeover: Takeover,
+  { pullPolicies, services }: Conversion,
+  present: readonly Service[],
+): Generator<MessageEvent, Service[]> {
+  const kept = services.map((service) => {
+    const stored = present.find(({ name }) => name === service.name);
+    return pullPolicies.get(service.name) === 'always' ? service : withTakenImage(service, stored, takeover);
+  });
+  const otherwise = 'To change it, name another image, or add build or pull_policy: always';
+  for (const one of kept.filter((service) => !services.includes(service)))
+    yield {
+      type: 'note',
+      message: `service/${one.name} keeps the image ${imageNameOf(one)} that it had with Docker Compose. ${otherwise}`,
+    };
+  return kept;
+}
+
+/** Writes the record of a takeover. Throws `invalid_argument` if a node has reported invalid containers, and `conflict`. */
+export async function requestTakeover(context: OpContext, { record, replaces }: PlannedTakeover): Promise<void> {
+  const value = encodeRecord(validated('takeover', { ...record, since: timestamp(context.clock.now()) }));
+  await commitWrite(context, { key: keyOf(context.clusterId, 'takeover', record.stack), expect: replaces, value });
+}

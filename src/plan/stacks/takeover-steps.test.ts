@@ -1,0 +1,142 @@
+// The steps of a takeover in a model cluster. Each write is checked: the stack has no instance while the old containers may run.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { revisionOf } from '#model/apps/revision.ts';
+import type { Service, Takeover, VolumeOrder } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { OrderStatus } from '#model/volumes/orders.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+
+const [db, web] = [serviceOf('shop-db', { stack: 'shop' }), serviceOf('shop-web', { stack: 'shop' })];
+
+class TakenCluster extends ModelCluster {
+  /** What the agent reports about an order; undefined: nothing yet. */
+  answer: (order: VolumeOrder) => OrderStatus | undefined = () => ({ state: 'done' });
+  readonly tasks: string[] = [];
+  #isOldRunning = true;
+
+  constructor(services: readonly Service[] = [db, web]) {
+    super();
+    this.addNode('a');
+    const takeover: Takeover = {
+      stack: 'shop',
+      node_id: 'a',
+      project: 'shop',
+      containers: [{ id: 'f'.repeat(64), name: 'db', service: 'shop-db', stage: 0, is_running: true, restart: 'always' }],
+      services: Object.fromEntries(services.map((one) => [one.name, revisionOf(one) ?? ''])),
+      timeout_s: 300,
+      phase: 'preparing',
+      since: timestamp(this.nowMs),
+    };
+    this.put('takeover', takeover, 'shop');
+  }
+
+  get takeover(): Takeover {
+    return this.tables.takeovers.get('shop')?.record ?? assert.fail('it was deleted');
+  }
+
+  /** Writes the services, lets this many seconds pass, and returns the phase. */
+  after(seconds: number, ...services: Service[]): Takeover['phase'] {
+    for (const service of services) this.put('service', service);
+    this.settle();
+    this.pass(seconds);
+    this.settle();
+    return this.takeover.phase;
+  }
+
+  handBack(): Takeover['phase'] {
+    this.put('takeover', { ...this.takeover, phase: 'returning' }, 'shop');
+    return this.after(0);
+  }
+
+  crash(service: string): void {
+    for (const one of this.instances(service))
+      this.put('instance', { ...one, state: 'unhealthy', reason: 'exited', reason_code: 'exited', restarts: 9 });
+  }
+
+  override runAgents(): void {
+    for (const { record: order } of this.tables.orders.get('a')?.values() ?? []) {
+      if (order.task === 'hand_back') this.#isOldRunning = true;
+      const status = order.status ? undefined : this.answer(order);
+      if (!status) continue;
+      this.tasks.push(order.task);
+      if (order.task === 'take_over' && status.state === 'done') this.#isOldRunning = false;
+      this.put('volume-order', { ...order, status }, 'a', order.order_id);
+    }
+    const running = [db, web].flatMap(({ name }) => this.instances(name)).filter(({ state }) => state !== 'gone');
+    assert.deepEqual(this.#isOldRunning ? running : [], [], 'the stack runs beside the old containers');
+    super.runAgents();
+  }
+}
+
+test('the old containers stop after all records are written, and the stack starts after that, however long it takes', () => {
+  const cluster = new TakenCluster();
+  cluster.answer = () => undefined;
+  assert.equal(cluster.after(10, db), 'preparing');
+  assert.equal(cluster.after(400, web), 'stopping');
+  assert.equal(cluster.status('shop-db')?.blocked[0]?.reason, 'held_for_takeover');
+  cluster.answer = () => ({ state: 'done' });
+  assert.deepEqual([cluster.after(0), cluster.tasks, cluster.tables.orders.size], ['running', ['take_over'], 0]);
+});
+
+test('without a record, a grant or a usable node, the takeover ends and has stopped nothing', () => {
+  const privileged = { ...web, run: { image: 'app:1', privileged: true } };
+  const [interrupted, ungranted, cordoned] = [new TakenCluster(), new TakenCluster([privileged]), new TakenCluster()];
+  cordoned.put('node', { ...(cordoned.node('a') ?? assert.fail()), intent: 'cordoned' });
+  const phases = [interrupted.after(300, db), ungranted.after(0, privileged), cordoned.after(300, db, web)];
+  assert.deepEqual(phases, ['returned', 'returned', 'returned']);
+  assert.match([interrupted, ungranted, cordoned].map((one) => one.takeover.problem).join(), /has not written.*grant_missing.*cordoned/);
+  for (const { tables, tasks } of [interrupted, ungranted, cordoned]) assert.deepEqual([tasks, tables.services.size], [['hand_back'], 0]);
+});
+
+test('a stack that is not ready in time is deleted with its grants and policies, and other stacks stay', () => {
+  const cluster = new TakenCluster();
+  cluster.becomesReady = ({ service }) => service !== 'shop-web';
+  cluster.grant('shop-db', 'privileged');
+  cluster.put('policy', { policy_id: 'own', environment: 'prod', source_service: 'shop-web', target_service: 'shop-db', stack: 'shop' }, 'own');
+  assert.equal(cluster.after(200, db, web, serviceOf('blog-web', { stack: 'blog' })), 'starting');
+  assert.equal(cluster.after(100), 'returned');
+  assert.match(cluster.takeover.problem ?? '', /^shop-web was not ready after 5m/);
+  const { grants, policies, services } = cluster.tables;
+  assert.deepEqual([[...services.keys()], grants.size, policies.size], [['blog-web'], 0, 0]);
+});
+
+test('a crash loop ends the takeover early, but only a minute after the other services are ready', () => {
+  const cluster = new TakenCluster();
+  cluster.becomesReady = () => false;
+  cluster.after(0, db, web);
+  cluster.crash('shop-web');
+  assert.equal(cluster.after(100), 'starting');
+  cluster.becomesReady = ({ service }) => service === 'shop-db';
+  assert.deepEqual([cluster.after(30), cluster.after(30), cluster.takeover.failed_service], ['starting', 'returned', 'shop-web']);
+});
+
+test('the old containers start only after the last instance has ended, and a failure to start them is recorded', () => {
+  const cluster = new TakenCluster();
+  cluster.after(0, db, web);
+  cluster.asleep.add('a');
+  assert.deepEqual([cluster.handBack(), cluster.tasks], ['returning', ['take_over']]);
+  cluster.asleep.clear();
+  cluster.answer = () => ({ state: 'failed', problem: 'port in use' });
+  assert.deepEqual([cluster.after(0), cluster.takeover.return_problem], ['returned', 'port in use']);
+});
+
+test('after a stop that has failed or was cancelled, the stack never starts', () => {
+  const [failed, cancelled] = [new TakenCluster(), new TakenCluster()];
+  failed.answer = ({ task }) => (task === 'take_over' ? { state: 'failed', problem: 'it was removed' } : { state: 'done' });
+  assert.deepEqual([failed.after(0, db, web), failed.takeover.problem], ['returned', 'could not stop the old containers: it was removed']);
+  cancelled.answer = () => undefined;
+  assert.deepEqual([cancelled.after(0, db, web), cancelled.handBack()], ['stopping', 'returning']);
+  cancelled.answer = () => ({ state: 'done' });
+  assert.deepEqual([cancelled.after(0), cancelled.tasks], ['returned', ['take_over', 'hand_back']]);
+});
+
+test('a takeover is deleted with its node, and so is its order', () => {
+  const cluster = new TakenCluster();
+  cluster.answer = () => undefined;
+  cluster.after(0, db, web);
+  cluster.die('a');
+  cluster.delete(cluster.key('node', 'a'));
+  cluster.settle();
+  assert.deepEqual([cluster.tables.takeovers.size, cluster.tables.orders.size], [0, 0]);
+});

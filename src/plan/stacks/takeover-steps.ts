@@ -1,0 +1,186 @@
+// Carries out takeovers from Docker Compose, and the way back. Pure.
+// Guarantees: all progress is in the record of a takeover. The old containers stop only when the stack is about to start, and the stack
+// starts only after they have stopped. They start again only after the stack is deleted, and its instances have ended.
+import { revisionOfStored } from '#model/apps/revision.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { age } from '#model/core/duration.ts';
+import type { Service, Takeover, VolumeOrder } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { isUnderWay } from '#model/stacks/takeover.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
+import { lastRun } from '#plan/apps/services/dependencies.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
+import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { progressOfRun, progressOfService, recordsIn } from '#plan/databases/change.ts';
+import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+
+/** The fields that change, and the records that are written with them. A new phase has no message until its first step. */
+interface Step extends Partial<Pick<Takeover, 'failed_service' | 'message' | 'phase' | 'problem' | 'return_problem'>> {
+  writes?: RecordWrite[];
+  retryAt?: number;
+}
+
+/** For the command to write the records of the stack, and for registries to respond. */
+const preparingMs = 300_000;
+/** After the services that an app may need are ready, its crashes count only after this time. */
+const lastChanceMs = 60_000;
+const longestText = 1024;
+
+/** Adds the next step of each takeover to the plan. Deletes the takeovers of deleted nodes, and the orders of deleted takeovers. */
+export function advanceTakeovers(context: PlanContext): void {
+  const { invalid, nodes, orders, takeovers } = context.snapshot.tables;
+  for (const entry of [...takeovers.values()].sort(byKey)) {
+    const { node_id: node } = entry.record;
+    if (!nodes.has(node) && !invalid.has(context.key('node', node)))
+      planAction(context, 'takeover_advance', entry.key, 'its node was deleted', [remove(entry)]);
+    else if (isUnderWay(entry.record)) advance(context, entry);
+  }
+  for (const entry of entriesOf(orders).sort(byKey)) {
+    const [kind, stack = ''] = entry.record.owner.split('/');
+    if (kind === 'takeover' && stack !== '' && !takeovers.has(stack) && !invalid.has(context.key('takeover', stack)))
+      planAction(context, 'takeover_advance', entry.key, 'no takeover has this order', [remove(entry)]);
+  }
+}
+
+const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
+
+function advance(context: PlanContext, entry: Entry<Takeover>): void {
+  const { key, record } = entry;
+  const { message: _previous, ...kept } = record;
+  const { retryAt, writes = [], ...changed } = nextStep(context, record);
+  const next: Takeover = { ...kept, ...changed, ...(changed.phase && { since: timestamp(context.snapshot.nowMs) }) };
+  for (const field of ['message', 'problem'] as const)
+    if (next[field] !== undefined) next[field] = next[field].slice(0, longestText).toWellFormed();
+  const progress = next.message ?? next.phase;
+  context.blocked.push({ key, ...explain('taking_over', { stack: record.stack, progress }), ...(retryAt !== undefined && { retryAt }) });
+  if (writes.length > 0 || !sameJson(next, record))
+    planAction(context, 'takeover_advance', key, progress, [replace(entry, next), ...writes]);
+}
+
+function nextStep(context: PlanContext, takeover: Takeover): Step {
+  const { node_id: node, phase } = takeover;
+  const order = [...(context.snapshot.tables.orders.get(node)?.values() ?? [])].find(({ record }) => record.owner === ownerOf(takeover));
+  if (order) return followOrder(takeover, order);
+  if (phase === 'preparing') return prepare(context, takeover);
+  if (phase === 'stopping') return giveOrder(context, takeover, 'take_over');
+  return phase === 'starting'
+    ? awaitReadiness(context, takeover)
+    : (deleteStack(context, takeover) ?? giveOrder(context, takeover, 'hand_back'));
+}
+
+const ownerOf = ({ stack }: Takeover): string => `takeover/${stack}`;
+
+function giveOrder(context: PlanContext, takeover: Takeover, task: VolumeOrder['task']): Step {
+  const { containers, node_id: node, stack } = takeover;
+  const id = `takeover-${sha256Hex(`${context.snapshot.nonce}/${stack}/${task}`).slice(0, 16)}`;
+  const record: VolumeOrder = { node_id: node, order_id: id, owner: ownerOf(takeover), task, volumes: [], containers };
+  return { message: describeOrder(record), writes: [{ key: context.key('volume-order', node, id), record, expect: 0 }] };
+}
+
+function describeOrder({ node_id: node, status, task }: VolumeOrder): string {
+  return `${task === 'take_over' ? 'stopping' : 'starting'} the old containers on ${node}${status?.problem ? `: ${status.problem}` : ''}`;
+}
+
+function followOrder({ phase }: Takeover, order: Entry<VolumeOrder>): Step {
+  const { status: { problem = 'its agent gave no reason', state = 'running' } = {}, task } = order.record;
+  if (state === 'running') return { message: describeOrder(order.record) };
+  const writes = [remove(order)];
+  if (task === 'hand_back') return { writes, phase: 'returned', ...(state === 'failed' && { return_problem: problem }) };
+  // An operator has cancelled the takeover meanwhile.
+  if (phase !== 'stopping') return { writes };
+  return state === 'done'
+    ? { writes, phase: 'starting' }
+    : { writes, phase: 'returning', problem: `could not stop the old containers: ${problem}` };
+}
+
+/** The progress of one service or job. */
+type Row = Progress & { name: string };
+
+/** Returns the step that waits for the first of these rows, or that returns to the old containers if one has failed or the time is over. */
+function waitFor({ snapshot }: PlanContext, { since }: Takeover, open: readonly [Row, ...Row[]], limitMs: number): Step {
+  const failed = open.find(({ state }) => state === 'failed');
+  const { name, text } = failed ?? open.find((one) => !one.text.includes('waiting_for_dependency')) ?? open[0];
+  const retryAt = (parseTimestamp(since) ?? 0) + limitMs;
+  if (!failed && snapshot.nowMs < retryAt) return { message: `${name}: ${text}`, retryAt };
+  return {
+    phase: 'returning',
+    failed_service: name,
+    problem: `${name} ${failed ? 'has failed' : `was not ready after ${age(limitMs)}`}: ${text}`,
+  };
+}
+
+/** Waits until only the hold keeps the services from starting, so that a missing record, grant or login causes no downtime. */
+function prepare(context: PlanContext, takeover: Takeover): Step {
+  const { revisions, services, statuses } = context.snapshot.tables;
+  const node = context.nodes.get(takeover.node_id);
+  const [first, ...others] = Object.entries(takeover.services).flatMap(([name, revision]): Row[] => {
+    const entry = services.get(name);
+    const waiting = (text: string): Row[] => [{ name, state: 'waiting', text }];
+    if (!entry || revisionOfStored(entry.record) !== revision) return waiting('the command has not written its record');
+    if ((statuses.get(name)?.record.observed_mod_revision ?? 0) < entry.modRevision) return waiting('waiting for a controller');
+    const progress = progressOfEntry(context, entry);
+    if (progress.state === 'failed') return [{ name, ...progress }];
+    if (entry.record.kind !== 'job' && !revisions.get(name)?.size) return waiting(`it has no revision yet: ${progress.text}`);
+    return isPlaceable(node) ? [] : waiting(`${node.id} ${whyNotPlaceable(node)}`);
+  });
+  return first ? waitFor(context, takeover, [first, ...others], preparingMs) : { phase: 'stopping' };
+}
+
+function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress {
+  const { tables } = context.snapshot;
+  const { kind, name } = entry.record;
+  if (kind !== 'job') return progressOfService(context, entry);
+  const run = lastRun(recordsIn(tables.jobRuns.get(name)));
+  return run ? progressOfRun(tables, name, run) : { state: 'waiting', text: 'the job has not run yet' };
+}
+
+function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
+  const { memory, monotonicMs, tables } = context.snapshot;
+  const names = Object.keys(takeover.services);
+  const instances = names.flatMap((name) => [...(tables.instances.get(name)?.values() ?? [])]);
+  const isCrashing = (name: string): boolean =>
+    instances.some(({ record }) => record.service === name && crashes.has(record.reason_code ?? ''));
+  const isSettled = instances.every(({ key, record: { job, service, state } }) =>
+    state === 'ready'
+      ? monotonicMs - (memory.readySinceMs.get(key) ?? -Infinity) >= lastChanceMs
+      : isCrashing(service) || (state !== 'starting' && !job),
+  );
+  const [first, ...others] = names.flatMap((name): Row[] => {
+    const entry = tables.services.get(name);
+    if (context.invalid.services.has(name)) return [{ name, state: 'waiting', text: 'its record is invalid' }];
+    const progress: Progress = entry ? progressOfEntry(context, entry) : { state: 'failed', text: 'its record was deleted' };
+    // Many apps crash until their database has started.
+    const mayRecover = entry !== undefined && entry.record.kind !== 'job' && isCrashing(name) && !isSettled;
+    return progress.state === 'done' ? [] : [{ name, ...progress, ...(mayRecover && { state: 'waiting' }) }];
+  });
+  return first ? waitFor(context, takeover, [first, ...others], 1000 * takeover.timeout_s) : { phase: 'running' };
+}
+
+/** Deletes the services, grants and policies of the stack, each in an action of its own. Returns undefined when nothing of it can run. */
+function deleteStack(context: PlanContext, { services: first, stack }: Takeover): Step | undefined {
+  const { assignments, grants, instances, policies, services } = context.snapshot.tables;
+  const present = [...services.values()].filter(({ record }) => record.stack === stack).map(({ record }) => record.name);
+  // A name may now be that of another stack's service.
+  const names = [...new Set([...present, ...Object.keys(first).filter((name) => !services.has(name))])].sort();
+  const broken = names.find((name) => context.invalid.services.has(name) || context.invalid.partsOf.has(name));
+  if (broken !== undefined) return { message: `a record of ${broken} is invalid: fix or delete it to continue` };
+  const groups = [
+    ...names.map((name) => [services.get(name), grants.get(name)].filter((one) => one !== undefined)),
+    ...[...policies.values()]
+      .filter(({ record }) => record.stack === stack || (record.stack !== undefined && names.includes(record.target_service)))
+      .sort(byKey)
+      .map((one) => [one]),
+  ].filter((entries) => entries.length > 0);
+  for (const entries of groups)
+    planAction(context, 'takeover_advance', entries[0]?.key ?? '', 'its stack is handed back', entries.map(remove));
+  const isRunning = entriesOf(assignments).some(
+    ({ record }) => record.stack === stack && instances.get(record.service)?.get(record.instance_id)?.record.state !== 'gone',
+  );
+  return groups.length > 0 || isRunning ? { message: 'stopping and deleting the stack' } : undefined;
+}

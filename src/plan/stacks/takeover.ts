@@ -1,0 +1,220 @@
+// Decides which containers of Docker Compose a stack replaces, and what its services keep of them. Pure.
+// Guarantees: each service gets the image of its container, and all data to which that can write. Otherwise the deployment is refused.
+import { dependenciesOf } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/apps/revision.ts';
+import type { Node, Service, Takeover, Volume } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { type OldContainer, takenOverSuffix } from '#model/stacks/takeover.ts';
+import { registryTagOf, withPin } from '#plan/databases/kept-image.ts';
+import { fullReference, isTagged, repositoryOf } from '#plan/images/reference.ts';
+import type { ComposeContainer, ForeignData } from '#plan/volumes/outside-writers.ts';
+import { imageNameOf, withBuiltImage } from './built-images.ts';
+import { decideExisting, type Existing, type ExistingFacts, refusal, withExisting } from './existing-data.ts';
+import { mayRun } from './paths.ts';
+
+/** A container, and the name of the record of its service if the compose files have that. */
+type Replaced = ComposeContainer & { record: string | undefined };
+
+/** The containers that a stack is about to replace. */
+export interface OldProject {
+  node: Node;
+  containers: Replaced[];
+  /** What the node has reported for the mounts of the containers and of the compose files. */
+  data: readonly ForeignData[];
+  /** The last takeover of the stack, and the mod_revision of its record. */
+  last: { record: Takeover | undefined; modRevision: number };
+}
+
+/** The record that requests a takeover, and the mod_revision of the record that it replaces. */
+export interface PlannedTakeover {
+  record: Omit<Takeover, 'since'>;
+  replaces: number;
+}
+
+const matchFiles = 'Make the containers match the files first: docker compose up --detach';
+
+/** Returns the containers of the project that the compose files stand for: that of their directory, else that with their name. */
+export function projectAmong(found: readonly ComposeContainer[], { project, stack }: ExistingFacts): Replaced[] {
+  const here = found.some((one) => one.is_here) ? found.filter((one) => one.is_here) : found;
+  const names = [...new Set(here.map((one) => one.project))];
+  const name = names.length === 1 ? names[0] : [stack, project.name].find((one) => names.includes(one));
+  if (name === undefined && names.length > 0)
+    throw refusal(
+      `Docker Compose has several projects in ${project.directory}: ${names.join(', ')}`,
+      'Set COMPOSE_PROJECT_NAME to one of them',
+    );
+  return found
+    .filter((one) => one.project === name)
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map((one) => ({ ...one, record: [...project.services].find(([, service]) => service === one.service)?.[0] }));
+}
+
+/** Throws `invalid_argument` unless the stack can replace all of these containers. `takeovers`: those of the cluster. */
+export function checkProject(
+  { containers, node }: Pick<OldProject, 'containers' | 'node'>,
+  facts: ExistingFacts,
+  takeovers: readonly Takeover[],
+): void {
+  const [first] = containers;
+  const id = node.node_id;
+  const rival = takeovers.find(
+    (one) =>
+      one.stack !== facts.stack && one.phase !== 'returned' && one.containers.some((old) => containers.some((own) => own.id === old.id)),
+  );
+  if (rival)
+    throw refusal(
+      `the stack ${rival.stack} has taken over these containers`,
+      `To undo that: photoncloud-ctl stack hand-back ${rival.stack}`,
+    );
+  if (!first?.is_here && !facts.dataOn?.includes(id))
+    throw refusal(
+      `the project ${first?.project} on ${id} was started in another directory`,
+      `If it is the one to replace, add --data-on ${id}`,
+    );
+  const orphan = containers.find((one) => one.is_running && one.record === undefined);
+  if (orphan)
+    throw refusal(
+      `the container ${orphan.name} runs the service ${orphan.service}, which the compose files do not have`,
+      `Add its file with -f, or its profile with --profile. Otherwise stop it: docker stop ${orphan.name}`,
+    );
+  const homeless = facts.desired.find((service) => !mayRun(service, node, facts));
+  if (homeless)
+    throw refusal(
+      `${homeless.name} may not run on ${id}, which has the containers`,
+      'Change deploy.placement, or release the data that the service has on another node: photoncloud-ctl volume list',
+    );
+}
+
+/** Gives the services the data of their containers, and binds them to its node. Throws as `decideExisting`. */
+export function decideOldData(facts: ExistingFacts, { containers, data: found, node: { node_id: node } }: OldProject): Existing {
+  const names = new Set(containers.map(({ name }) => name));
+  const data = found.map(({ is_empty: isEmpty, source, uses, writers }) => {
+    const own = uses.filter(({ container }) => names.has(container));
+    // What is empty now gets the writes that the containers need after a hand-back.
+    return {
+      source,
+      is_empty: isEmpty && own.length === 0 && !source.startsWith('/'),
+      uses: own,
+      writers: writers.filter((one) => !names.has(one)),
+    };
+  });
+  const homeOf = ({ mode }: Service) => (mode === 'global' ? undefined : node);
+  const desired = facts.desired.map((one) => withExisting(one, { volumes: new Map(), node: homeOf(one) }));
+  const existing = decideExisting({ ...facts, desired, dataOn: [node], isTakenOver: true }, new Map([[node, data]]));
+  for (const one of desired) existing.taken.set(one.name, { volumes: new Map(), ...existing.taken.get(one.name), node: homeOf(one) });
+  return existing;
+}
+
+/** Throws `invalid_argument` if a service lacks data to which its container writes. */
+export function checkMounts({ containers, data }: OldProject, services: readonly Service[]): void {
+  for (const { is_running: isRunning, name, record, written } of containers) {
+    const { run } = services.find((one) => one.name === record) ?? {};
+    for (const { source, target } of run ? written : []) {
+      const own = run?.volumes?.find((one) => normalizePath(one.target) === target);
+      const isPath = own?.source.startsWith('/') === true;
+      // A symlink, or a volume that is bound to a directory, gives the same files another name. A node sees that only in a running container.
+      const isAlias = isPath && (isRunning ? data.some((one) => one.source === own.source && one.writers.includes(name)) : own.must_exist);
+      if (isAlias || (isPath ? normalizePath(own.source) === source : own?.external && own.source === source)) continue;
+      throw refusal(
+        `the container ${name} has ${source} at ${target}, which ${record} would not get`,
+        `${matchFiles}. If they do, mount it by this name in the compose file, a volume with external: true`,
+      );
+    }
+  }
+}
+
+function containerOf({ containers }: OldProject, { name }: Service): Replaced | undefined {
+  const own = containers.filter(({ record }) => record === name);
+  return own.find((one) => one.is_running) ?? own[0];
+}
+
+/** Returns the digest under which a registry may have the image of a service's container; undefined for one that was built or loaded. */
+export function oldDigestOf(old: OldProject, service: Service, built: readonly string[]): string | undefined {
+  const tag = registryTagOf(service);
+  if (tag === undefined || built.includes(tag)) return undefined;
+  return containerOf(old, service)?.digests.find((one) => repositoryOf(one) === repositoryOf(tag));
+}
+
+/**
+ * Returns the service with the image of its container: pinned to `digest`, or else by its id. `built`: the names of the images that the
+ * compose files build. Throws `invalid_argument` if they name another image.
+ */
+export function withOldImage(old: OldProject, service: Service, built: readonly string[], digest: string | undefined): Service {
+  const [container, image = ''] = [containerOf(old, service), service.run?.image];
+  if (!container && built.includes(image)) throw refusal(`${service.name} is built, and has no container with its image`, matchFiles);
+  if (!container) return service;
+  if (!built.includes(image) && fullReference(container.image) !== fullReference(image))
+    throw refusal(`the container ${container.name} runs ${container.image}, but the compose files name ${image}`, matchFiles);
+  if (!isTagged(image)) return service;
+  return digest === undefined ? withBuiltImage(service, new Map([[image, container.image_id]])) : withPin(service, digest);
+}
+
+/** Returns the service with the image that it has by its id since the takeover, unless the compose files now name another one. */
+export function withTakenImage(service: Service, stored: Service | undefined, { containers }: Takeover): Service {
+  const [name, id] = [service.run?.image ?? '', stored?.run?.image ?? ''];
+  const isTaken = containers.some((one) => one.service === service.name && one.image === id);
+  return stored && isTaken && name !== id && imageNameOf(stored) === name ? withBuiltImage(service, new Map([[name, id]])) : service;
+}
+
+/** Returns the record that requests the takeover. `services`: as they are about to be written. */
+export function planTakeover(
+  { containers, last, node }: OldProject,
+  { stack, timeoutMs }: { stack: string; timeoutMs: number },
+  services: readonly Service[],
+): PlannedTakeover {
+  const stages = stagesByService(services);
+  const entryOf = ({ id, image_id: image, is_running, name, record, restart }: Replaced): OldContainer => {
+    // After `stack delete`, only the last record has the state from before.
+    const before = name.endsWith(takenOverSuffix) ? last.record?.containers.find((one) => one.id === id) : undefined;
+    return {
+      id,
+      name: name.endsWith(takenOverSuffix) ? name.slice(0, -takenOverSuffix.length) : name,
+      ...(record !== undefined && { service: record }),
+      stage: stages.get(record ?? '') ?? 0,
+      is_running: is_running || before?.is_running === true,
+      restart: before?.restart ?? restart,
+      ...(services.some((one) => one.name === record && one.run?.image === image) && { image }),
+    };
+  };
+  return {
+    replaces: last.modRevision,
+    record: {
+      stack,
+      node_id: node.node_id,
+      project: containers[0]?.project ?? '',
+      containers: containers.map(entryOf),
+      services: Object.fromEntries(services.map((one) => [one.name, revisionOf(one) ?? ''])),
+      timeout_s: Math.ceil(timeoutMs / 1000),
+      phase: 'preparing',
+    },
+  };
+}
+
+/** Numbers the services so that each has a higher number than those that it depends on, unless they form a cycle. */
+function stagesByService(services: readonly Service[]): Map<string, number> {
+  let stages = new Map<string, number>();
+  for (const _round of services) {
+    const known = stages;
+    stages = new Map(services.map((one) => [one.name, Math.max(0, ...dependenciesOf(one).map((name) => (known.get(name) ?? -1) + 1))]));
+  }
+  return stages;
+}
+
+/** Returns what the old containers would not match, or disturb, if they started again. `services`, `volumes`: those of the cluster. */
+export function changesSince(
+  { node_id: node, services: revisions, stack }: Takeover,
+  containers: readonly ComposeContainer[],
+  { services, volumes }: { services: readonly Service[]; volumes: readonly Volume[] },
+): string[] {
+  const own = services.filter((one) => one.stack === stack);
+  const written = new Set(containers.flatMap((one) => one.written.map(({ source }) => source)));
+  const isOfStack = (name: string): boolean => Object.hasOwn(revisions, name) || own.some((one) => one.name === name);
+  return [
+    ...own.filter((one) => revisionOf(one) !== revisions[one.name]).map(({ name }) => `${name} has another image or other settings`),
+    ...volumes.flatMap(({ node_id: id, service, sources }) => {
+      if (isOfStack(service)) return id === node ? [] : `the current data of ${service} is on ${id}`;
+      const shared = id === node && services.some(({ name }) => name === service) ? sources.filter((one) => written.has(one)) : [];
+      return shared.length === 0 ? [] : `${service} writes to ${shared.join(', ')}`;
+    }),
+  ];
+}

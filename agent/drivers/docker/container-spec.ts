@@ -290,7 +290,13 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
     ...(container.stdin_open && { OpenStdin: true }),
     ...(container.attached && { OpenStdin: true, StdinOnce: true }),
     // Also an empty name: otherwise the labels of a deployer, or of its image, would choose one.
-    Labels: { ...container.labels, ...labels, [givenNameLabel]: container.container_name ?? '', ...networksLabelOf(container), ...orderLabelsOf(spec) },
+    Labels: {
+      ...container.labels,
+      ...labels,
+      [givenNameLabel]: container.container_name ?? '',
+      ...networksLabelOf(container),
+      ...orderLabelsOf(spec),
+    },
     Env: envOf({ ...spec.env, ...secretEnv, ...spec.hookEnv }, container),
     // Without a signal, the engine uses that of the image.
     ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),

@@ -35,7 +35,9 @@ async function run(name: string, Labels: Record<string, string>, RestartPolicy =
 }
 
 const ofCompose = (project: string, service: string): Record<string, string> =>
-  Object.fromEntries(Object.entries({ project, service, 'container-number': '1' }).map(([key, value]) => [`com.docker.compose.${key}`, value]));
+  Object.fromEntries(
+    Object.entries({ project, service, 'container-number': '1' }).map(([key, value]) => [`com.docker.compose.${key}`, value]),
+  );
 
 async function list(project: string): Promise<OldContainer[]> {
   const found = await new ForeignDataFinder(docker, ids).containers({ projects: [project], directory: '/', sources: [] });
@@ -50,7 +52,9 @@ test('containers stop against the order of their stages, and return as they were
   const web = await run('web', ofCompose('shop', 'web'), { Name: 'on-failure', MaximumRetryCount: 3 });
   await docker.getContainer(await run('worker', ofCompose('shop', 'worker'))).stop();
   const containers = await list('shop');
-  for (const _time of ['first', 'again']) await old.stop(containers, signal);
+  await old.stop(containers, signal);
+  // As after an interruption.
+  await old.stop(containers, signal);
   assert.deepEqual(
     await list('shop'),
     containers.map((one) => ({ ...one, name: `${one.name}.taken-over`, is_running: false, restart: 'no' })),

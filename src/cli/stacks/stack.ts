@@ -35,41 +35,7 @@ const otherNames = {
 /** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
 export function addStackCommands(program: Command, env: Environment): void {
   const stacks = program.command('stack').description('deploy compose files, and manage what they started');
-  composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
-    .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
-    .option('--dry-run', 'show the changes without writing them', false)
-    .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
-    .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
-    .addOption(
-      new Option('--take-over', 'replace the containers of Docker Compose, and start them again if the stack does not get ready').conflicts(
-        'build',
-      ),
-    )
-    .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
-    .option('--ignore-data-on <node>', 'deploy without the existing data on this node; may be given more than once', collect)
-    .addOption(allowFlag())
-    .addOption(laterFlag())
-    .addOption(waitFlag())
-    .run(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
-      const { keepImages } = flags;
-      const takeOver = flags.takeOver ? { timeoutMs: wait ?? parseDuration(defaultWait, '--wait') } : undefined;
-      const { collectBundle } = await import('./compose-bundle.ts');
-      const { localDirectories } = await import('./local-directories.ts');
-      const directories = localDirectories(env);
-      return withLocalDocker(env, context.signal, async (docker) => {
-        const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
-        const input = { stack, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn, takeOver };
-        if (dryRun) return preview(context, input, { directories });
-        const ports = { directories, findImage: docker.find };
-        const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
-        return deploy(context, stack, run, {
-          allowHostAccess,
-          laterRevisions,
-          isTakeover: takeOver !== undefined,
-          timeoutMs: takeOver?.timeoutMs ?? wait,
-        });
-      });
-    });
+  addDeploy(stacks, env);
   addPull(stacks);
   stacks
     .command('list')
@@ -106,6 +72,44 @@ export function addStackCommands(program: Command, env: Environment): void {
       printResult(context, records, () => undefined);
       const deleted = records.filter((one) => one.action !== 'kept');
       return finishDeletion(context, deleted, wait);
+    });
+}
+
+function addDeploy(stacks: Command, env: Environment): void {
+  composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
+    .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
+    .option('--dry-run', 'show the changes without writing them', false)
+    .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
+    .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
+    .addOption(
+      new Option('--take-over', 'replace the containers of Docker Compose, and start them again if the stack does not get ready').conflicts(
+        'build',
+      ),
+    )
+    .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
+    .option('--ignore-data-on <node>', 'deploy without the existing data on this node; may be given more than once', collect)
+    .addOption(allowFlag())
+    .addOption(laterFlag())
+    .addOption(waitFlag())
+    .run(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
+      const { keepImages } = flags;
+      const takeOver = flags.takeOver ? { timeoutMs: wait ?? parseDuration(defaultWait, '--wait') } : undefined;
+      const { collectBundle } = await import('./compose-bundle.ts');
+      const { localDirectories } = await import('./local-directories.ts');
+      const directories = localDirectories(env);
+      return withLocalDocker(env, context.signal, async (docker) => {
+        const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
+        const input = { stack, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn, takeOver };
+        if (dryRun) return preview(context, input, { directories });
+        const ports = { directories, findImage: docker.find };
+        const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
+        return deploy(context, stack, run, {
+          allowHostAccess,
+          laterRevisions,
+          isTakeover: takeOver !== undefined,
+          timeoutMs: takeOver?.timeoutMs ?? wait,
+        });
+      });
     });
 }
 

@@ -382,6 +382,84 @@ export type Networks = string[];
  */
 export type AddressRanges3 = string[];
 /**
+ * The name of a container.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "container_name".
+ */
+export type ContainerName = string;
+/**
+ * Containers of Docker Compose, as they were before a takeover.
+ *
+ * @maxItems 256
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "old_containers".
+ *
+ * Items: One container.
+ */
+export type OldContainers = {
+  /**
+   * Its id in the engine.
+   */
+  id: string;
+  name: ContainerName;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  service?: string;
+  /**
+   * It starts after the containers with a lower number, and stops before them.
+   */
+  stage: number;
+  /**
+   * Only such a container starts again.
+   */
+  is_running: boolean;
+  /**
+   * Its restart policy, as for `docker run --restart`.
+   */
+  restart: string;
+  /**
+   * The id of its image, if the service runs that as a pushed one.
+   */
+  image?: string;
+}[];
+/**
+ * Containers of Docker Compose, as they were before a takeover.
+ *
+ * @maxItems 256
+ *
+ * Items: One container.
+ */
+export type OldContainers1 = {
+  /**
+   * Its id in the engine.
+   */
+  id: string;
+  name: ContainerName;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  service?: string;
+  /**
+   * It starts after the containers with a lower number, and stops before them.
+   */
+  stage: number;
+  /**
+   * Only such a container starts again.
+   */
+  is_running: boolean;
+  /**
+   * Its restart policy, as for `docker run --restart`.
+   */
+  restart: string;
+  /**
+   * The id of its image, if the service runs that as a pushed one.
+   */
+  image?: string;
+}[];
+/**
  * A revision of the store.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -450,6 +528,7 @@ export interface Records {
   ServiceStatus?: ServiceStatus;
   Service?: Service;
   StoreHistory?: StoreHistory;
+  Takeover?: Takeover;
   TlsReport?: TlsReport;
   VolumeOrder?: VolumeOrder;
   Volume?: Volume;
@@ -1265,6 +1344,10 @@ export interface Run {
    * `host`: the container uses the machine's shared memory and message queues. Needs a grant.
    */
   ipc?: 'host';
+  /**
+   * Name of the container in the engine, for the instance that started last on a node. Only an operator sets it. Default: `pc-CLUSTER-INSTANCE`.
+   */
+  container_name?: string;
   /**
    * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, counted from 1, such as `shop-web-1`; on the machine's network, that of the machine.
    */
@@ -5125,6 +5208,10 @@ export interface Run1 {
    */
   ipc?: 'host';
   /**
+   * Name of the container in the engine, for the instance that started last on a node. Only an operator sets it. Default: `pc-CLUSTER-INSTANCE`.
+   */
+  container_name?: string;
+  /**
    * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, counted from 1, such as `shop-web-1`; on the machine's network, that of the machine.
    */
   hostname?: string;
@@ -6279,6 +6366,58 @@ export interface StoreHistory {
   }[];
 }
 /**
+ * The containers of Docker Compose that a stack replaces: key `takeovers/{stack}`. `stack deploy --take-over` and `stack hand-back` write the request, and the controller carries it out.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Takeover".
+ */
+export interface Takeover {
+  stack: DnsLabel;
+  /**
+   * A node id: DNS labels joined by dots, 63 characters at most.
+   */
+  node_id: string;
+  /**
+   * The name of their project.
+   */
+  project: string;
+  containers: OldContainers;
+  /**
+   * The revision with which each service and job of the stack starts, by its name.
+   */
+  services: {
+    [k: string]: RevisionId;
+  };
+  /**
+   * Seconds from the stop of the containers until the stack must be ready.
+   */
+  timeout_s: number;
+  /**
+   * `preparing`: the records of the stack are written. `stopping`: the containers stop. `starting`, `running`: the stack does. `returning`: the stack is deleted, and the containers start. `returned`: that has ended.
+   */
+  phase: 'preparing' | 'stopping' | 'starting' | 'running' | 'returning' | 'returned';
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  since: string;
+  /**
+   * What it waits for.
+   */
+  message?: string;
+  /**
+   * Why the controller has ended the takeover.
+   */
+  problem?: string;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  failed_service?: string;
+  /**
+   * In the phase `returned`: why not all containers run again.
+   */
+  return_problem?: string;
+}
+/**
  * The certificates that the Caddy of an ingress node presents: key `reports/{node_id}/tls`, written by the agent after each change. `tls list`, `status` and `why` read it.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -6334,7 +6473,8 @@ export interface VolumeOrder {
   /**
    * What the agent does.
    */
-  task: 'send' | 'receive' | 'outdate' | 'revert' | 'clone' | 'backup' | 'verify' | 'restore';
+  task:
+    'send' | 'receive' | 'outdate' | 'revert' | 'clone' | 'backup' | 'verify' | 'restore' | 'take_over' | 'hand_back';
   step?: OrderStep;
   /**
    * The volumes, each once.
@@ -6452,6 +6592,7 @@ export interface VolumeOrder {
    * RFC 3339 date and time with zone.
    */
   at?: string;
+  containers?: OldContainers1;
   status?: OrderStatus1;
 }
 /**

@@ -14,4 +14,16 @@ export const stackReasons = {
     'nothing: it continues by itself. To see its progress: photoncloud-ctl get takeovers',
     'notice',
   ),
+  takeover_failed: row(
+    { stack: 'text', problem: 'text' },
+    ({ problem, stack }) => `the takeover of the stack ${stack} has failed, and its old containers are as before: ${problem}`,
+    (_about, { stack }) =>
+      `fix the cause, and run the command again. To acknowledge it instead: photoncloud-ctl delete takeover ${stack} --force`,
+  ),
+  hand_back_failed: row(
+    { stack: 'text', node: 'text', problem: 'text' },
+    ({ node, problem, stack }) => `the stack ${stack} is deleted, but not all old containers on ${node} run: ${problem}`,
+    (_about, { stack }) => `fix the cause, and run: photoncloud-ctl stack hand-back ${stack}`,
+    'critical',
+  ),
 } as const;

@@ -1,6 +1,7 @@
 // Deploys compose files as a stack: writes their records, starts the jobs that other services wait for, and deletes what is left over.
 // Guarantees: checks everything before the first write; never changes a record that belongs to another stack, or to none.
 import type { ComposeBundle } from '#compose/bundle.ts';
+import type { Conversion } from '#compose/convert.ts';
 import { count } from '#model/core/count.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -76,23 +77,26 @@ interface StackPlan extends Pick<Provision, 'writeShared'> {
   takeover: PlannedTakeover | undefined;
 }
 
-async function* planStack(
+/** The records of the compose files, and what was decided about their data and the containers that they replace. */
+interface Converted {
+  converted: Conversion;
+  placed: Placed;
+  ofData: LeftFacts | undefined;
+  old: OldProject | undefined;
+}
+
+/** Converts the files with what exists on the nodes. `services`: those that the stack has. `others`: all other services. */
+async function* convertForNodes(
   context: StackContext,
-  { bundle, dataOn, ignoreDataOn, keepImages, prune, stack, takeOver }: DeployInput,
-): AsyncGenerator<StackEvent, StackPlan> {
-  await checkExists(context);
-  const present = yield* readStack(context, stack);
-  const services = recordsIn(present.services);
-  // Without a name, the conversion would create services that belong to no stack.
-  if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
-  checkStackName(stack);
-  if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
+  { bundle, dataOn, ignoreDataOn, stack, takeOver }: DeployInput,
+  services: readonly Service[],
+  others: readonly Service[],
+): AsyncGenerator<StackEvent, Converted> {
   let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
   let ofData: LeftFacts | undefined;
   let old: OldProject | undefined;
   const last = await readLastTakeover(context, stack);
   const done = services.length > 0 && last.record?.phase === 'running' ? last.record : undefined;
-  const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
   const converted = yield* convertRecords(context, { bundle, stack }, services, async function* (first) {
     const { project, relative, services: desired } = first;
     const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn, isTakenOver: done !== undefined };
@@ -102,13 +106,8 @@ async function* planStack(
     ofData = { ...facts, declared: new Map(desired.map((one) => [one.name, pathsOf(one)])), inactive: first.inactive };
     checkNamedNodes(facts);
     old = yield* findOldProject(context, facts, { isAsked: takeOver !== undefined, last });
-    const {
-      desired: confined,
-      notes,
-      places,
-      taken,
-      warnings,
-    } = old ? { warnings: [], ...decideOldData(facts, old) } : await findExisting(context, facts);
+    const existing = old ? { warnings: [], ...decideOldData(facts, old) } : await findExisting(context, facts);
+    const { desired: confined, notes, places, taken, warnings } = existing;
     for (const message of warnings) yield { type: 'warning', message };
     for (const message of notes) yield { type: 'note', message };
     for (const twin of notes.length === 0 ? twinsOf(facts, others) : []) {
@@ -125,6 +124,20 @@ async function* planStack(
   const named = converted.services.map((service) => (ofData ? withAllowedName(service, ofData, others) : { service }));
   for (const { warning: message } of named) if (message !== undefined) yield { type: 'warning', message };
   converted.services = named.map(({ service }) => service);
+  return { converted, placed, ofData, old };
+}
+
+async function* planStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, StackPlan> {
+  const { bundle, keepImages, prune, stack, takeOver } = input;
+  await checkExists(context);
+  const present = yield* readStack(context, stack);
+  const services = recordsIn(present.services);
+  // Without a name, the conversion would create services that belong to no stack.
+  if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
+  checkStackName(stack);
+  if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
+  const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
+  const { converted, ofData, old, placed } = yield* convertForNodes(context, input, services, others);
   const kept = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...kept]))
     yield { type: 'warning', message };
@@ -151,20 +164,14 @@ async function* planStack(
     await refuseSecondWriters(context, changes.filter(isService), ofData, others);
     await checkLeftData(context, changes.filter(isService), ofData);
   }
+  const planned = changes.filter(isService).map(({ record }) => record as Service);
   return {
     changes,
     present,
     placed,
     secrets,
     writeShared,
-    takeover:
-      old &&
-      takeOver &&
-      planTakeover(
-        old,
-        { stack, ...takeOver },
-        changes.filter(isService).map(({ record }) => record as Service),
-      ),
+    takeover: old && takeOver && planTakeover(old, { stack, ...takeOver }, planned),
     left: leftoversOf({ services, policies: recordsIn(present.policies) }, desired, { prune: prune === true }),
   };
 }

@@ -104,6 +104,12 @@ test('the services get the node, the images and all volumes of their containers,
   assert.equal((await service('shop-web')).run?.image, 'web:2');
 });
 
+test('a hook gets the image that the container of its service was built with', async () => {
+  const { deploy, service } = await cluster();
+  await deploy({ takeOver, services: { ...files, web: { build: '.', pre_start: [{ command: ['migrate'] }] } } });
+  assert.deepEqual([(await service('shop-web')).run?.image, (await service('shop-web-pre-start-1')).run?.image], [hash('2'), hash('2')]);
+});
+
 test('an image whose registry refuses runs by its id', async () => {
   const { deploy, registry, service } = await cluster();
   registry.answer = { refusal: 'it answered 401', advice: undefined };

@@ -113,8 +113,8 @@ export async function withOldImages(
   { builds, services }: Conversion,
 ): Promise<Service[]> {
   checkMounts(old, services);
-  const built = builds.map(({ image }) => image);
-  const pulled = services.filter((one) => oldDigestOf(old, one, built) !== undefined);
+  const files = { services, built: builds.map(({ image }) => image) };
+  const pulled = services.filter((one) => oldDigestOf(old, one, files) !== undefined);
   const answers = await askRegistries(
     context,
     stack,
@@ -123,7 +123,7 @@ export async function withOldImages(
   return services.map((service) => {
     // With containerd's image store, an image that no registry has gets a digest too.
     const isRefused = 'refusal' in (answers.get(service.name) ?? {});
-    return withOldImage(old, service, built, isRefused ? undefined : oldDigestOf(old, service, built));
+    return withOldImage(old, service, files, isRefused ? undefined : oldDigestOf(old, service, files));
   });
 }
 

@@ -6,6 +6,7 @@ import type { Service, Takeover, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { takeoverFailure } from './takeover-steps.ts';
 
 const [db, web] = [serviceOf('shop-db', { stack: 'shop' }), serviceOf('shop-web', { stack: 'shop' })];
 
@@ -93,10 +94,14 @@ test('a stack that is not ready in time is deleted with its grants and policies,
   const cluster = new TakenCluster();
   cluster.becomesReady = ({ service }) => service !== 'shop-web';
   cluster.grant('shop-db', 'privileged');
-  cluster.put('policy', { policy_id: 'own', environment: 'prod', source_service: 'shop-web', target_service: 'shop-db', stack: 'shop' }, 'own');
+  cluster.put(
+    'policy',
+    { policy_id: 'own', environment: 'prod', source_service: 'shop-web', target_service: 'shop-db', stack: 'shop' },
+    'own',
+  );
   assert.equal(cluster.after(200, db, web, serviceOf('blog-web', { stack: 'blog' })), 'starting');
   assert.equal(cluster.after(100), 'returned');
-  assert.match(cluster.takeover.problem ?? '', /^shop-web was not ready after 5m/);
+  assert.match(takeoverFailure(cluster.takeover, cluster.nowMs)?.message ?? '', /as before: shop-web was not ready after 5m/);
   const { grants, policies, services } = cluster.tables;
   assert.deepEqual([[...services.keys()], grants.size, policies.size], [['blog-web'], 0, 0]);
 });
@@ -119,6 +124,7 @@ test('the old containers start only after the last instance has ended, and a fai
   cluster.asleep.clear();
   cluster.answer = () => ({ state: 'failed', problem: 'port in use' });
   assert.deepEqual([cluster.after(0), cluster.takeover.return_problem], ['returned', 'port in use']);
+  assert.equal(takeoverFailure(cluster.takeover, cluster.nowMs)?.reason, 'hand_back_failed');
 });
 
 test('after a stop that has failed or was cancelled, the stack never starts', () => {

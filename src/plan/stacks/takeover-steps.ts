@@ -7,7 +7,7 @@ import { age } from '#model/core/duration.ts';
 import type { Service, Takeover, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { explain } from '#model/explain/reasons.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
 import { isUnderWay } from '#model/stacks/takeover.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
@@ -30,6 +30,7 @@ interface Step extends Partial<Pick<Takeover, 'failed_service' | 'message' | 'ph
 const preparingMs = 300_000;
 /** After the services that an app may need are ready, its crashes count only after this time. */
 const lastChanceMs = 60_000;
+const failureShownMs = 86_400_000;
 const longestText = 1024;
 
 /** Adds the next step of each takeover to the plan. Deletes the takeovers of deleted nodes, and the orders of deleted takeovers. */
@@ -46,6 +47,14 @@ export function advanceTakeovers(context: PlanContext): void {
     if (kind === 'takeover' && stack !== '' && !takeovers.has(stack) && !invalid.has(context.key('takeover', stack)))
       planAction(context, 'takeover_advance', entry.key, 'no takeover has this order', [remove(entry)]);
   }
+}
+
+/** Returns why a takeover or a hand-back has failed within the last day. */
+export function takeoverFailure(takeover: Takeover, nowMs: number): Explained | undefined {
+  const { node_id: node, phase, problem, return_problem: ofReturn, since, stack } = takeover;
+  if (phase !== 'returned' || nowMs - (parseTimestamp(since) ?? 0) >= failureShownMs) return undefined;
+  if (ofReturn !== undefined) return explain('hand_back_failed', { stack, node, problem: ofReturn });
+  return problem === undefined ? undefined : explain('takeover_failed', { stack, problem });
 }
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);

@@ -123,27 +123,36 @@ export function checkMounts({ containers, data }: OldProject, services: readonly
   }
 }
 
-function containerOf({ containers }: OldProject, { name }: Service): Replaced | undefined {
-  const own = containers.filter(({ record }) => record === name);
-  return own.find((one) => one.is_running) ?? own[0];
+/** The services of the compose files, and the names of the images that these build. */
+export interface FileImages {
+  services: readonly Service[];
+  built: readonly string[];
+}
+
+/** Returns the container with the image of a service. One without a container, such as a hook, gets that of another with its image. */
+function containerOf({ containers }: OldProject, service: Service, { services }: FileImages): Replaced | undefined {
+  const alike = [service, ...services.filter(({ run }) => run?.image === service.run?.image)];
+  const own = alike.map(({ name }) => containers.filter(({ record }) => record === name)).find((some) => some.length > 0);
+  return own?.find((one) => one.is_running) ?? own?.[0];
 }
 
 /** Returns the digest under which a registry may have the image of a service's container; undefined for one that was built or loaded. */
-export function oldDigestOf(old: OldProject, service: Service, built: readonly string[]): string | undefined {
+export function oldDigestOf(old: OldProject, service: Service, files: FileImages): string | undefined {
   const tag = registryTagOf(service);
-  if (tag === undefined || built.includes(tag)) return undefined;
-  return containerOf(old, service)?.digests.find((one) => repositoryOf(one) === repositoryOf(tag));
+  if (tag === undefined || files.built.includes(tag)) return undefined;
+  return containerOf(old, service, files)?.digests.find((one) => repositoryOf(one) === repositoryOf(tag));
 }
 
 /**
- * Returns the service with the image of its container: pinned to `digest`, or else by its id. `built`: the names of the images that the
- * compose files build. Throws `invalid_argument` if they name another image.
+ * Returns the service with the image of its container: pinned to `digest`, or else by its id. Throws `invalid_argument` if the compose
+ * files name another image.
  */
-export function withOldImage(old: OldProject, service: Service, built: readonly string[], digest: string | undefined): Service {
-  const [container, image = ''] = [containerOf(old, service), service.run?.image];
-  if (!container && built.includes(image)) throw refusal(`${service.name} is built, and has no container with its image`, matchFiles);
+export function withOldImage(old: OldProject, service: Service, files: FileImages, digest: string | undefined): Service {
+  const [container, image = ''] = [containerOf(old, service, files), service.run?.image];
+  const isBuilt = files.built.includes(image);
+  if (!container && isBuilt) throw refusal(`${service.name} is built, and has no container with its image`, matchFiles);
   if (!container) return service;
-  if (!built.includes(image) && fullReference(container.image) !== fullReference(image))
+  if (!isBuilt && fullReference(container.image) !== fullReference(image))
     throw refusal(`the container ${container.name} runs ${container.image}, but the compose files name ${image}`, matchFiles);
   if (!isTagged(image)) return service;
   return digest === undefined ? withBuiltImage(service, new Map([[image, container.image_id]])) : withPin(service, digest);
@@ -152,7 +161,7 @@ export function withOldImage(old: OldProject, service: Service, built: readonly 
 /** Returns the service with the image that it has by its id since the takeover, unless the compose files now name another one. */
 export function withTakenImage(service: Service, stored: Service | undefined, { containers }: Takeover): Service {
   const [name, id] = [service.run?.image ?? '', stored?.run?.image ?? ''];
-  const isTaken = containers.some((one) => one.service === service.name && one.image === id);
+  const isTaken = containers.some((one) => one.image === id);
   return stored && isTaken && name !== id && imageNameOf(stored) === name ? withBuiltImage(service, new Map([[name, id]])) : service;
 }
 
@@ -193,7 +202,7 @@ export function planTakeover(
 /** Numbers the services so that each has a higher number than those that it depends on, unless they form a cycle. */
 function stagesByService(services: readonly Service[]): Map<string, number> {
   let stages = new Map<string, number>();
-  for (const _round of services) {
+  for (let left = services.length; left > 0; left--) {
     const known = stages;
     stages = new Map(services.map((one) => [one.name, Math.max(0, ...dependenciesOf(one).map((name) => (known.get(name) ?? -1) + 1))]));
   }

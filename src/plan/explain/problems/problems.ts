@@ -19,6 +19,7 @@ import {
   rebootProblems,
   statusProblems,
   unsavedProblems,
+  takeoverProblems,
 } from './workloads.ts';
 
 const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
@@ -33,6 +34,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   jobProblems,
   moveProblems,
   databaseProblems,
+  takeoverProblems,
   dataProblems,
   unsavedProblems,
   callProblems,

@@ -21,6 +21,7 @@ import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './problem.ts';
 import { changeFailure } from '#plan/databases/change.ts';
+import { takeoverFailure } from '#plan/stacks/takeover-steps.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
 
 /**
@@ -138,6 +139,15 @@ export function databaseProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
   return validRecordsOf(all, 'database-change').flatMap((change) => {
     const failure = changeFailure(change, nowMs);
     return failure ? clusterProblemOf(`service/${change.service}`, { ...failure, since: change.since }) : [];
+  });
+}
+
+/** Finds the takeovers and hand-backs that have failed. Their command may have been interrupted. */
+export function takeoverProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
+  return validRecordsOf(all, 'takeover').flatMap((takeover) => {
+    const { since, stack } = takeover;
+    const failure = takeoverFailure(takeover, nowMs);
+    return failure ? { ...clusterProblemOf(`takeover/${stack}`, { ...failure, since }), stack } : [];
   });
 }
 

@@ -160,6 +160,16 @@ test('a drain with --wait shows what delays each instance, and a timeout ends it
   assert.equal(waiting.code(), 3);
 });
 
+test('a drain names the services that publish ports on the node', async () => {
+  const context = testContext();
+  await putAs(context, nodeKey, plain);
+  for (const name of ['web', 'elsewhere'])
+    await putAs(context, keyOf('demo', 'service', name), { ...web, name, run: { image: 'x', publish: [{ host_port: 80, port: 80 }] } });
+  await putAs(context, instanceKey('web-0'), instance('web-0'));
+  await ctl(context, 'node', 'drain', 'n');
+  assert.deepEqual(context.printed.err.match(/service\/\w+ publishes ports on n\./g), ['service/web publishes ports on n.']);
+});
+
 test('a cancelled drain or a deleted node ends the wait with 1', async () => {
   const interrupted = testContext();
   await putAs(interrupted, nodeKey, plain);

@@ -1,6 +1,7 @@
 // Fills in the defaults of a service: its health check, its rollouts, its replicas, its drain and its dependencies.
 import type * as t from '#model/core/generated.ts';
 import { claimedPortsOf, type PortsSpec } from '#model/network/ports.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { hasExternalAddress } from './run.ts';
 
@@ -46,16 +47,17 @@ export type ResolvedUpdate = Required<Omit<NonNullable<t.Service['update']>, 'fo
 
 /**
  * Returns a service's update settings with defaults. Default order: stop-first if old and new can't run side by side (fixed host port,
- * writable local volume, joined network) or `max_surge` is 0, else start-first. A writable local volume and a fixed address on an
- * external network always force stop-first, with one instance unavailable.
+ * writable local volume, joined network) or `max_surge` is 0, else start-first. A writable local volume, a fixed published port and a fixed
+ * address on an external network always force stop-first, with one instance unavailable.
  */
 export function updateSettingsOf(service: PortsSpec & Pick<t.Service, 'update'>, hasImageVolumes = false): ResolvedUpdate {
   const update = service.update ?? {};
   const hasData = hasImageVolumes || dataVolumes(service.run).length > 0;
-  const isOverruled = (hasData || hasExternalAddress(service.run)) && update.order === 'start-first';
+  const isExclusive = hasData || hasExternalAddress(service.run) || machinePortsOf(service.run).length > 0;
+  const isOverruled = isExclusive && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
-  const isAlone = hasData || claimedPortsOf(service).length > 0 || service.run?.join?.network === true || service.run?.unit !== undefined;
-  const byDefault = isAlone || hasExternalAddress(service.run) || maxSurge === 0 ? 'stop-first' : 'start-first';
+  const isAlone = isExclusive || claimedPortsOf(service).length > 0 || service.run?.join?.network === true || service.run?.unit !== undefined;
+  const byDefault = isAlone || maxSurge === 0 ? 'stop-first' : 'start-first';
   const order = isOverruled ? 'stop-first' : (update.order ?? byDefault);
   const maxUnavailable = update.max_unavailable ?? (order === 'stop-first' ? 1 : 0);
   return {

@@ -5807,6 +5807,42 @@ export interface ServiceStatus {
    */
   image_digest?: string;
   /**
+   * The nodes of slots that are bound to them, or that have no instance now and prefer to return there.
+   *
+   * @maxItems 1000
+   *
+   * Items: Where a slot runs, or ran last.
+   */
+  last_nodes?: {
+    /**
+     * Slot.
+     */
+    slot: number;
+    node_id: NodeId;
+    /**
+     * Its app publishes ports there, or uses the Docker socket.
+     */
+    bound?: boolean;
+    /**
+     * The node to which the slot was bound before.
+     */
+    left?: {
+      from: NodeId;
+      /**
+       * RFC 3339 date and time with zone.
+       */
+      at: string;
+      /**
+       * What its app did there, for messages.
+       */
+      use: string;
+      /**
+       * Why it moved, for messages; absent if it followed its data or another service.
+       */
+      problem?: string;
+    };
+  }[];
+  /**
    * RFC 3339 date and time with zone.
    */
   next_run_at?: string;

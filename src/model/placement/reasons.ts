@@ -45,6 +45,21 @@ export const placementReasons = {
     ({ instance, node }) => `${instance} stays with node ${node}, which is failed: ${tieText(undefined)}`,
     ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
   ),
+  /** `use`: such as `publishes ports`. `problem`: what keeps it from starting there, or would move another instance. */
+  bound_to_node: row(
+    { node: 'text', use: 'text', problem: 'text' },
+    ({ node, problem, use }) => `it stays on node ${node}, because it ${use}: ${problem}`,
+    ({ edit }, { node }) =>
+      `fix that, or wait until it ends; to move it instead, exclude the node in placement: ${edit}; or drain it: photoncloud-ctl node drain ${node}`,
+  ),
+  /** `problem`: why it was no longer bound; absent if it has followed its data or another service. */
+  left_node: row(
+    { slot: 'number', from: 'text', to: 'text', at: 'text', use: 'text', problem: 'text?' },
+    ({ at, from, problem, slot, to, use }) =>
+      `slot ${slot} now ${use} on ${to}, and no longer on ${from}${problem === undefined ? '' : `, because ${problem}`} (${at})`,
+    ({ edit }, { from, to }) => `use the address of ${to} from now on; or move it back with the constraint node.id==${from}: ${edit}`,
+    'notice',
+  ),
   // One node.
   node_closed: fact({ node: 'text', problem: 'text' }, ({ node, problem }) => `${node} ${problem}`),
   driver_missing: fact({ node: 'text', driver: 'text' }, ({ node, driver }) => `${node} does not run the driver ${driver}`),
@@ -74,7 +89,7 @@ export const placementReasons = {
       apart === undefined
         ? `${node} does not run ${beside}, which must be beside it`
         : `${node} runs ${apart}, which must not be beside it`,
-    ({ service }) => `place its instances again, unless their data binds them: photoncloud-ctl rollout restart ${service}`,
+    ({ service }) => `place its instances again, unless they are bound to their nodes: photoncloud-ctl rollout restart ${service}`,
   ),
   architecture_missing: fact(
     { node: 'text', arch: 'text', architectures: 'texts' },

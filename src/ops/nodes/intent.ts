@@ -1,5 +1,6 @@
 // Changes the intent of a node: cordoned, draining or active. Ends its suspension.
 // Each change throws `invalid_argument`, `not_found` and `invalid_record`.
+import { machineUseOf } from '#model/apps/machine-use.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
 import type { Node } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -82,7 +83,20 @@ export async function startDrain(
     const { leave_data: _leaves, move_options: _options, ...rest } = record;
     return { ...withIntent(settings ? rest : record, draining), ...settings };
   });
+  warnings.push(...(await warnOfBound(context, node)));
   return { ...changed, ...(warnings.length > 0 && { warnings }) };
+}
+
+/** Returns a warning for each service that publishes ports on a node, or uses its Docker socket. */
+async function warnOfBound(context: OpContext, node: string): Promise<string[]> {
+  const [services, instances] = await Promise.all([readRecords(context, 'service'), readRecords(context, 'instance')]);
+  const here = new Set(instances.flatMap(({ job, node_id: id, service }) => (id === node && !job ? service : [])));
+  return services.flatMap(({ mode, name, run }) => {
+    const use = here.has(name) && mode !== 'global' ? machineUseOf(run) : undefined;
+    return use === undefined
+      ? []
+      : `service/${name} ${use} on ${node}. Once it has moved, it does that on its next node, even after uncordon`;
+  });
 }
 
 /** Waits until a draining node is empty. Fails if the drain is cancelled or the node is deleted. @role viewer */

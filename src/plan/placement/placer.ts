@@ -1,8 +1,8 @@
 // Chooses the node of a new instance.
 // Guarantees: the same request in the same cluster gives the same node. Of the nodes that pass all filters (filters.ts), it prefers, in
 // this order: no known problem that delays a start; no other process on a fixed port; the fewest instances of the service with the same
-// value of the `spread` label; the highest weight of preferences; the fewest instances of the service on the node; the least remaining
-// capacity; the fewest instances; a hash.
+// value of the `spread` label; the highest weight of preferences; the fewest instances of the service on the node; the node that the
+// slot has now; the least remaining capacity; the fewest instances; a hash.
 // An instance that is being replaced does not count, so that a rollout keeps replicas spread. Its successor may wait if a node that would
 // spread them better is about to have room.
 import { routePorts } from '#model/install/installation.ts';
@@ -122,8 +122,10 @@ export class Placer {
     const replaced = this.#stayingByNode.get(this.#slots?.get(request.slot) ?? '');
     if (replaced) this.#reorder();
     this.#count(replaced, -1);
-    const best = request.boundTo === undefined ? (this.#best(request) ?? this.#beside(request)) : this.#bound(request, request.boundTo);
-    const isEarly = best !== undefined && replaced !== undefined && request.isPatient && this.#hasBetterSoon(best, request);
+    const { boundTo, isPatient, replaces } = request;
+    const best = (boundTo === undefined ? this.#ownOrBest(request, replaced) : this.#bound(request, boundTo)) ?? this.#beside(request);
+    const mayWait = isPatient && boundTo === undefined && replaced !== undefined && replaces.length > 0;
+    const isEarly = best !== undefined && mayWait && this.#hasBetterSoon(best, request);
     this.#count(isEarly ? replaced : (best?.staying ?? replaced), 1);
     if (isEarly) {
       this.#reorder();
@@ -197,6 +199,16 @@ export class Placer {
     return this.#candidates.find(
       (candidate) => request.replaces.includes(candidate.use.view.id) && failedFilterOf(candidate, relaxed) === undefined,
     );
+  }
+
+  /** Returns the node that the slot has now, unless it does not fit or another one suits the service better. */
+  #ownOrBest(request: PlacementRequest, replaced: StayingInstances | undefined): Candidate | undefined {
+    const best = this.#best(request);
+    const own = replaced && this.#candidates.find(({ staying }) => staying === replaced);
+    if (!best || !own || this.#compareSpread(best, own, request) < 0 || failedFilterOf(own, request) !== undefined) return best;
+    // The node's position changes when the instance is counted.
+    this.#order = undefined;
+    return own;
   }
 
   #best(request: PlacementRequest): Candidate | undefined {

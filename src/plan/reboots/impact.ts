@@ -42,7 +42,7 @@ export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[])
 /** Returns the instances on a draining node that the controller does not move. A global one leaves only after all others. */
 export function stayingInstancesOf(tables: ClusterTables, left: readonly LeftOver[]): LeftOver[] {
   const having = (...codes: string[]): LeftOver[] => left.filter((one) => codes.includes(whyStillOnNode(tables, one).reason));
-  const held = having('bound', 'no_node', 'unmanaged');
+  const held = having('bound', 'bound_to_node', 'no_node', 'unmanaged');
   return held.length === 0 ? [] : [...held, ...having('leaves_last')];
 }
 

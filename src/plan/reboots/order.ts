@@ -1,6 +1,8 @@
 // Decides which machines `node reboot` reboots, in which order, and what the operator must accept for that. Pure.
 // Guarantees: refuses before the first machine changes. A run that has stopped continues, and reboots no machine twice.
 import { isGlobal } from '#model/apps/defaults.ts';
+import { machineUseOf } from '#model/apps/machine-use.ts';
+import { intentOf } from '#model/nodes/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -78,7 +80,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     const bootId = (begun.includes(node) ? (reboot ?? doneStepOf(node)) : tables.liveness.get(id)?.record)?.boot_id ?? '';
     if (begun.includes(node) && reboot?.phase !== 'draining') return { node_id: id, boot_id: bootId, down: [], stops_store: false };
     const here = left.get(id) ?? [];
-    const staying = [...here.filter((one) => !canMove(context, one)), ...(isRebooting(node) ? stayingInstancesOf(tables, here) : [])];
+    const staying = [...here.filter((one) => !canMove(context, node, one)), ...(isRebooting(node) ? stayingInstancesOf(tables, here) : [])];
     const step = { node_id: id, boot_id: bootId, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
     warnings.push(...consequencesOf(node, step, isOwn(node)).map((text) => `while ${id} reboots, ${text}`));
     return step;
@@ -118,13 +120,17 @@ function whySkipped({ tables }: ClusterSnapshot, { isAll, systems }: RebootReque
  * Checks whether an instance could move to another node. Only the drain shows whether one has room: if none has, the reboot stops, unless
  * the operator has accepted the service's downtime.
  */
-function canMove(context: PlanContext, { instance, record, service }: LeftOver): boolean {
+function canMove(context: PlanContext, from: Node, { instance, record, service }: LeftOver): boolean {
   const { assignments, services } = context.snapshot.tables;
   const desired = services.get(service)?.record;
   if (!record || !desired?.run || isGlobal(desired) || record.pinned) return false;
   const assignment = assignments.get(service)?.get(context.key('assignment', record.node_id, service, instance));
   if (tiesOf(context, assignment?.record).length > 0) return false;
   const { placement = {}, run } = desired;
+  const isDrained = (isRebooting(from) ? from.reboot?.intent : intentOf(from)) === 'draining';
+  // A joiner runs where its target does.
+  const deciding = run.join ? services.get(run.join.service)?.record.run : run;
+  if (!isDrained && machineUseOf(deciding) !== undefined) return false;
   return context.nodes.known.some((view) => {
     const node = view.entry?.record;
     if (!node || view.id === record.node_id || !(isPlaceable(view) || (isRebooting(node) && node.reboot?.intent === 'active')))

@@ -10,7 +10,7 @@ import { sharesData } from './start.ts';
 
 /** Splits a service into its replicas and its canaries. Without `canaries`, `replicas` is the whole service. */
 export function splitOffCanaries(managed: ManagedService): { replicas: ManagedService; canaries?: ManagedService } {
-  const { context, decision, image, login, parts, service, update } = managed;
+  const { decision, image, login, parts, service, update } = managed;
   const { revision, rollout } = decision;
   const spec = rollout.canary && revisionSpecOf(service);
   if (!rollout.canary || !spec) return { replicas: managed };
@@ -19,9 +19,9 @@ export function splitOffCanaries(managed: ManagedService): { replicas: ManagedSe
   // A pause keeps the canaries that run, and adds none.
   const count = update.paused || login ? Math.min(instances, new Set(own.running.map(({ record }) => record.slot)).size) : instances;
   const missing = Math.max(0, count - own.parts.instances.filter(exists).length - own.parts.orphans.length);
-  const replicas = { ...managed, ...old, ...startsOf(context, decision.target, old.parts), room: managed.room + count - missing };
+  const replicas = { ...managed, ...old, ...startsOf(managed, decision.target, old.parts), room: managed.room + count - missing };
   const target = { service, revision, spec, imageDigest: image?.image_digest };
-  const { dependency, placer } = startsOf(context, target, parts);
+  const { dependency, placer } = startsOf(managed, target, parts);
   const canaries: ManagedService = {
     ...managed,
     ...own,

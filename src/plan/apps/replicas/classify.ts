@@ -21,6 +21,7 @@ import { hasReason, type InstanceView } from '#plan/apps/instances/instance-view
 import { awaitsAbandonedCopy } from '#plan/volumes/copies.ts';
 import { architecturesOf, isBound, type ManagedService, rebalanceOf } from './managed-service.ts';
 import { evictionOf } from './eviction.ts';
+import { bindingOf } from './last-nodes.ts';
 
 /**
  * current: as desired, or left alone in doubt. outdated: an instance of another revision replaces it. misplaced: an instance on another
@@ -43,8 +44,8 @@ const current: Classified = { state: 'current', cause: '' };
 export function classifyInstance(managed: ManagedService, view: InstanceView): Classified {
   if (view.staysAsIs) return current;
   const { entry: node, health, id } = view.node;
-  if (view.failedWithNode)
-    return isBound(managed, view) && node ? staysWithFailedNode(managed, view) : { state: 'dead', cause: `node ${id} is failed` };
+  if (view.failedWithNode && isBound(managed, view) && node) return staysWithFailedNode(managed, view);
+  if (view.failedWithNode) return staysBound(managed, view, `${id} reboots`) ?? { state: 'dead', cause: `node ${id} is failed` };
   if (view.heldUntilMs !== undefined) return waitsForNode(managed, view, view.heldUntilMs);
   if (health === 'lost') return waitsUntilFailed(managed, view);
   if (isInDoubt(view.node) || !node) return current;
@@ -135,12 +136,15 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   const subject = { service: managed.service.name, slot: view.record.slot ?? 0, run: view.assignment?.record.run };
   const apart = whyApart(managed.context, subject, id);
   if (apart !== undefined) return leaves(managed, view, 'misplaced', apart);
-  if (view.node.intent === 'draining') return leaves(managed, view, 'misplaced', `node ${id} is draining`);
+  if (view.node.intent === 'draining')
+    return staysBound(managed, view, `${id} reboots`) ?? leaves(managed, view, 'misplaced', `node ${id} is draining`);
   const step = rebalanceOf(managed, view);
   if (step) return leaves(managed, view, 'misplaced', `a rebalance moves it to node ${step.to}`);
   const eviction = evictionOf(managed, view, node);
   if (!eviction) return current;
   const { atMs, problem } = eviction;
+  const bound = staysBound(managed, view, `${id} ${problem}`);
+  if (bound) return bound;
   if (atMs <= managed.context.snapshot.nowMs || isBound(managed, view)) return leaves(managed, view, 'misplaced', `node ${id} ${problem}`);
   return blocked(view, explain('moves_soon', { instance: view.id, node: id, problem }), atMs);
 }
@@ -160,6 +164,14 @@ function leaves(managed: ManagedService, view: InstanceView, state: InstanceStat
   if (wait && !view.record.pinned) return blocked(view, wait);
   const volume = view.record.pinned ? undefined : volumeOf(managed, view);
   return blocked(view, explain('bound', { instance: view.id, node: view.node.id, problem: cause, volume }));
+}
+
+/** Keeps an instance on the node to which its slot is bound, in spite of a problem there. Undefined if it is not bound, or also by data. */
+function staysBound(managed: ManagedService, view: InstanceView, problem: string): Classified | undefined {
+  const binding = bindingOf(managed, view.record.slot ?? -1);
+  return binding?.node === view.node.id && !isBound(managed, view)
+    ? blocked(view, explain('bound_to_node', { ...binding, problem }))
+    : undefined;
 }
 
 /** Returns the first volume that binds an instance to its node. */

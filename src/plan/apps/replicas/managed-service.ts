@@ -13,6 +13,8 @@ import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import { hasWritableVolumes, mayWrite, tiesOf } from '#plan/volumes/placement.ts';
 import { type Adoption, adoptManual, withAdopted } from './adopt.ts';
 import { globalSlots } from './global.ts';
+import { type LastNodes, lastNodesOf } from './last-nodes.ts';
+import { isPlaceable } from '#plan/nodes/node-health.ts';
 import type { InstanceSpec } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait, upgradeWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
@@ -44,6 +46,8 @@ export interface ManagedService extends Recording {
   replicas: number;
   /** Of a global service: the node of each slot. */
   slotNodes: ReadonlyMap<number, string> | undefined;
+  /** Empty for a global service. */
+  lastNodes: LastNodes;
   update: ReturnType<typeof updateSettingsOf>;
   /** How many more instances replicas and max_surge allow. */
   room: number;
@@ -96,6 +100,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
   });
   const adoptions = adoptManual(context, decision.target, found);
   const parts = { ...found, instances: withAdopted(found.instances, adoptions) };
+  const lastNodes: LastNodes = service.mode === 'global' ? new Map() : lastNodesOf(context, service, parts, replicas);
   return {
     backUp,
     context,
@@ -111,18 +116,24 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
     login,
     replicas,
     slotNodes,
+    lastNodes,
     update,
     room,
     overlap,
-    ...startsOf(context, decision.target, parts),
+    ...startsOf({ context, lastNodes }, decision.target, parts),
   };
 }
 
 /** Returns the placer for instances of a revision, and what they wait for, both evaluated on first use. */
-export function startsOf(context: PlanContext, target: InstanceSpec, parts: ServiceParts): Pick<ManagedService, 'dependency' | 'placer'> {
+export function startsOf(
+  { context, lastNodes }: Pick<ManagedService, 'context' | 'lastNodes'>,
+  target: InstanceSpec,
+  parts: ServiceParts,
+): Pick<ManagedService, 'dependency' | 'placer'> {
   const { service, spec } = target;
+  const slots = (): Map<number, string> => new Map([...returningNodes(context, lastNodes), ...stayingNodes(parts)]);
   return {
-    placer: once(() => new Placer(context.fleet(), placementRequestOf(service, spec, { slot: 0 }), stayingNodes(parts))),
+    placer: once(() => new Placer(context.fleet(), placementRequestOf(service, spec, { slot: 0 }), slots())),
     dependency: once(() => startWait(context, target) ?? dependencyWait(context, service) ?? upgradeWait(context, service, spec.run)),
   };
 }
@@ -163,6 +174,11 @@ function stayingNodes({ instances }: ServiceParts): Map<number, string> {
   const living = instances.filter((view) => !view.isEnding && !view.gone && !view.failedWithNode);
   living.sort((a, b) => a.entry.createRevision - b.entry.createRevision);
   return new Map(living.flatMap(({ node, record: { slot } }) => (slot === undefined ? [] : [[slot, node.id]])));
+}
+
+/** Returns the node to which each vacant slot returns if it fits. It counts there already, so that no other slot takes its place. */
+function returningNodes({ nodes }: PlanContext, lastNodes: LastNodes): [number, string][] {
+  return [...lastNodes].flatMap(([slot, { isVacant, node }]) => (isVacant && isPlaceable(nodes.get(node)) ? [[slot, node]] : []));
 }
 
 /** Returns what the next instance of a slot needs from a node. */

@@ -4,6 +4,7 @@ import { explain } from '#model/explain/reasons.ts';
 import type { BlockedSlot, ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
 import { secretWait } from '#plan/apps/services/secrets.ts';
 import { planFollow } from './follow-tag.ts';
+import { storedNodesOf } from './last-nodes.ts';
 import type { ManagedService } from './managed-service.ts';
 
 /** Returns the status of the service. Also adds what blocks it, and its timers, to the plan. */
@@ -35,6 +36,7 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
       (images.size === 1 ? [...images.values()][0]?.digest : undefined),
     blocked: all,
     conditions: [...(images.size > 1 ? [differentImages([...images.values()])] : []), ...conditions],
+    lastNodes: storedNodesOf(managed.lastNodes),
   };
 }
 

@@ -3,12 +3,13 @@ import { driverOfRun } from '#model/core/drivers.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
+import { claimedPortsOf } from '#model/network/ports.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { faultsOf, isUnfit } from '#plan/nodes/unfit.ts';
 import { isFaulty, isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
-import { lackText } from '#plan/placement/explain.ts';
-import { lacksImage, unmetAffinity } from '#plan/placement/filters.ts';
+import { lackText, portUser } from '#plan/placement/explain.ts';
+import { lacksImage, missingPort, unmetAffinity } from '#plan/placement/filters.ts';
 import { lacksArchitecture, unmetConstraint } from '#plan/placement/constraints.ts';
 import { type NodeUse, withoutAssignments } from '#plan/placement/node-usage.ts';
 import { Placer } from '#plan/placement/placer.ts';
@@ -24,6 +25,7 @@ import type { Budget } from './budget.ts';
 import { deletionOf } from '#plan/apps/services/ending.ts';
 import { exists, type InstanceView, newInstanceId } from '#plan/apps/instances/instance-views.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
+import { type Binding, bindingOf } from './last-nodes.ts';
 import { architecturesOf, drainedByMs, isBound, type ManagedService, requestFor } from './managed-service.ts';
 
 /** One pass over a managed service. */
@@ -131,6 +133,8 @@ export function waitsForNode(pass: Pass, slot: number): boolean {
   const { managed } = pass;
   const { context, decision, parts, service } = managed;
   const { revision, spec } = decision.target;
+  const binding = bindingOf(managed, slot);
+  if (binding && !tieOf(homeFor(managed, slot), undefined)) return waitsForBoundNode(pass, slot, binding);
   const isLacking = ({ mayServe, node: { entry, id }, record }: InstanceView): boolean => {
     if (record.slot !== slot || !entry) return false;
     const node = entry.record;
@@ -150,6 +154,38 @@ export function waitsForNode(pass: Pass, slot: number): boolean {
   if (!parts.instances.some(isLacking)) return false;
   const tie = tieOf(homeFor(managed, slot), undefined);
   return (tie !== undefined || !hasRoom(managed, slot)) && chooseNode(pass, slot, tie) === undefined;
+}
+
+/** Checks whether the successor of a bound slot would not fit on its node, even after the slot's instances end; if so, records why. */
+function waitsForBoundNode({ blocked, managed }: Pass, slot: number, binding: Binding): boolean {
+  const { context, parts } = managed;
+  const own = parts.instances.flatMap(({ assignment, record }) => (record.slot === slot && assignment?.record) || []);
+  const reason = withoutAssignments(context.fleet(), own, () =>
+    getsPortSoon(managed, slot, binding) ? undefined : whyNotOnBoundNode(managed, slot, binding),
+  );
+  if (reason) blocked.push({ slot, ...reason });
+  return reason !== undefined;
+}
+
+/** Checks whether a port that the slot lacks is one that its user no longer requests. Two services that swap ports must not both wait. */
+function getsPortSoon(managed: ManagedService, slot: number, { node }: Binding): boolean {
+  const { context } = managed;
+  const use = context.fleet().use(node);
+  const missing = use && missingPort(use, requestFor(managed, slot));
+  const user = missing && portUser(context, use, missing);
+  return (
+    user !== undefined && !claimedPortsOf(context.snapshot.tables.services.get(user.service)?.record ?? {}).includes(missing?.port ?? 0)
+  );
+}
+
+/** Returns why the next instance of a slot does not fit on the node to which the slot is bound; undefined if it fits. */
+function whyNotOnBoundNode(managed: ManagedService, slot: number, binding: Binding): Explained | undefined {
+  const { context } = managed;
+  const request = returningRequest(managed, slot, binding.node);
+  const use = context.fleet().use(binding.node);
+  if (!use) return explain('bound_to_node', { ...binding, problem: `${binding.node} ${whyNotPlaceable(context.nodes.get(binding.node))}` });
+  const filter = new Placer({ ...context.fleet(), uses: [use] }, request).refusals(request).get(binding.node);
+  return filter && explain('bound_to_node', { ...binding, problem: lackText(context, filter, use, request) });
 }
 
 /** Checks whether the record of the revision is unreadable, or the node with the data is unknown. */
@@ -218,7 +254,7 @@ function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: H
   const { context, decision, service } = pass.managed;
   const assignments = gone.flatMap(({ assignment }) => assignment?.record ?? []);
   return withoutAssignments(context.fleet(), assignments, () => {
-    const tie = tieOf(home, pinned);
+    const tie: Tie | undefined = tieOf(home, pinned) ?? bindingOf(pass.managed, slot);
     const step = context.rebalancing.get(service.name);
     const preferred = step?.slot === slot ? step.to : home && 'isOptional' in home ? home.node : undefined;
     const near = preferred === undefined || tie ? undefined : placeNear(pass.managed, slot, preferred);
@@ -228,11 +264,12 @@ function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: H
   });
 }
 
-/** The only possible node of an instance, and the volume or the joined service that binds the slot to it. */
+/** The only possible node of an instance, and the volume, the joined service or the use of the machine that binds the slot to it. */
 interface Tie {
   node: string;
   volume?: string;
   joins?: string;
+  use?: string;
 }
 
 function tieOf(home: Home | undefined, pinned: InstanceView | undefined): Tie | undefined {
@@ -247,18 +284,23 @@ function placeNear(managed: ManagedService, slot: number, node: string): NodeUse
 }
 
 /**
- * Returns the cordoned or draining node to which a slot returns because it would have kept running there: after a hold, during a move, and
- * if its app wrote its first data when the drain stopped it, as Redis does.
+ * Returns the cordoned or draining node to which a slot returns because it would have kept running there: after a hold, during a move, if
+ * it is bound to the node, and if its app wrote its first data when the drain stopped it, as Redis does.
  */
 function placeAgain(managed: ManagedService, slot: number, tie: Tie | undefined, gone: readonly InstanceView[]): NodeUse | undefined {
   const { createRevision: boundAt = 0 } = managed.context.snapshot.tables.volumes.get(managed.service.name)?.get(String(slot)) ?? {};
   const isMoving = managed.context.moves.underWay.some((move) => concerns(move, { service: managed.service.name, slot }));
   const returns = ({ entry, record }: InstanceView): boolean =>
     isMoving || (record.held ?? (!!record.written_volumes && entry.createRevision < boundAt));
-  if (!tie || !gone.some((view) => view.node.id === tie.node && view.node.intent !== 'active' && returns(view))) return undefined;
-  const request = { ...requestFor(managed, slot, { boundTo: tie.node, isTied: true }), ignoresIntent: true };
+  if (!tie || managed.context.nodes.get(tie.node).intent === 'active') return undefined;
+  if (tie.use === undefined && !gone.some((view) => view.node.id === tie.node && returns(view))) return undefined;
+  const request = returningRequest(managed, slot, tie.node);
   const placed = new Placer(managed.context.fleet(), request, new Map()).place(request);
   return placed.ok ? placed.use : undefined;
+}
+
+function returningRequest(managed: ManagedService, slot: number, node: string): PlacementRequest {
+  return { ...requestFor(managed, slot, { boundTo: node, isTied: true }), ignoresIntent: true };
 }
 
 function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
@@ -282,6 +324,7 @@ function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
 function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Tie | undefined): Explained | undefined {
   const node = managed.slotNodes?.get(request.slot);
   if (node !== undefined) return explain('node_unfit', { node, problem: describeLack(managed, node, request) });
+  if (tie?.use !== undefined) return whyNotOnBoundNode(managed, request.slot, { node: tie.node, use: tie.use });
   const isFailed = tie !== undefined && managed.context.nodes.get(tie.node).health === 'failed';
   const lost = isFailed ? managed.context.moves.waits.get(tie.volume ?? '') : undefined;
   if (lost) return lost;

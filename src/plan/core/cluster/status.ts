@@ -29,6 +29,8 @@ export interface ServiceReport {
   nextRunAt?: string;
   /** Absent: unknown, so the service keeps its host names. */
   hosts?: NonNullable<ServiceStatus['hosts']>;
+  /** Absent: unknown, so the slots keep their nodes. */
+  lastNodes?: NonNullable<ServiceStatus['last_nodes']>;
 }
 
 /** A part of a service that waits, as in its status. */
@@ -40,6 +42,7 @@ export function reportStatus(context: CoreContext, name: string, observed: numbe
   const before = context.snapshot.tables.statuses.get(name);
   const since = timestamp(context.snapshot.nowMs);
   const hosts = report.hosts ?? before?.record.hosts;
+  const lastNodes = report.lastNodes ?? before?.record.last_nodes;
   const base = report.baseRevision ?? (report.revision === before?.record.revision ? before?.record.base_revision : undefined);
   const status: ServiceStatus = {
     ...unknownFieldsOf(before),
@@ -61,6 +64,7 @@ export function reportStatus(context: CoreContext, name: string, observed: numbe
     ...(report.nextRunAt !== undefined && { next_run_at: report.nextRunAt }),
     ...(report.follow && { follow: report.follow }),
     ...(hosts?.names.length && { hosts }),
+    ...(lastNodes?.length && { last_nodes: lastNodes }),
   };
   if (before && sameJson(before.record, status)) return;
   const broken = context.snapshot.tables.invalid.get(key);
@@ -104,12 +108,20 @@ const ownFields: ReadonlySet<string> = new Set([
   'base_revision',
   'follow',
   'hosts',
+  'last_nodes',
 ]);
 
 /** Returns the fields of a status that another version wrote: they stay. */
 function unknownFieldsOf(before: Entry<ServiceStatus> | undefined): Partial<ServiceStatus> {
   if (!before || before.unknown.length === 0) return {};
   return Object.fromEntries(Object.entries(before.record).filter(([name]) => !ownFields.has(name)));
+}
+
+/** Explains each move of a slot that was bound to its previous node. */
+export function leftNodesOf(status: ServiceStatus | undefined): (Explained & { slot: number; since: string })[] {
+  return (status?.last_nodes ?? []).flatMap(({ left, node_id: to, slot }) =>
+    left ? { ...explain('left_node', { ...left, slot, to }), slot, since: left.at } : [],
+  );
 }
 
 /** Returns the conditions, each with the time since when it exists. */

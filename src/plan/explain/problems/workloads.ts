@@ -16,6 +16,7 @@ import { isOneOff } from '#plan/jobs/one-off.ts';
 import { explainMove, failedMoves } from '#plan/volumes/move-record.ts';
 import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
+import { leftNodesOf } from '#plan/core/cluster/status.ts';
 import { reasonIn } from '#plan/core/explained-reason.ts';
 import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
@@ -65,7 +66,9 @@ export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
 /** What a normal rollout waits for. */
 const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>(['waiting_for_dependency', 'waiting_for_drain', 'ungranted_writer']);
 
-/** Finds the conditions of services, what blocks them, and failed rollouts. */
+const leftShownMs = 86_400_000;
+
+/** Finds the conditions of services, what blocks them, failed rollouts, and bound slots that have recently moved. */
 export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
   const ofCondition = conditionReader(facts);
   return [...byId(facts.all, 'service-status')].flatMap(([service, status]) => {
@@ -73,6 +76,9 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
     const { blocked, conditions, rollout } = status;
     const [subject, about] = [`service/${service}`, { service, edit: editCommand('service', service) }];
     const found = conditions.flatMap((one) => ofCondition(subject, one, about));
+    for (const one of leftNodesOf(status))
+      if (facts.nowMs - (parseTimestamp(one.since) ?? 0) < leftShownMs)
+        found.push(clusterProblemOf(`${subject} slot ${one.slot}`, one, about));
     for (const one of blocked)
       if (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason))
         found.push(clusterProblemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));

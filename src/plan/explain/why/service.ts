@@ -1,10 +1,13 @@
 // Explains a service.
 import { dependenciesOf, desiredOf, isGlobal, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
+import { machineUseOf } from '#model/apps/machine-use.ts';
+import { listed } from '#model/core/phrases.ts';
 import { runOf } from '#model/apps/run.ts';
 import { scheduleOf, serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
+import { leftNodesOf } from '#plan/core/cluster/status.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { missingModuleDriver } from '#plan/placement/filters.ts';
 import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
@@ -68,7 +71,7 @@ export function explainService(why: Why, name: string): boolean {
   if (entry && status?.rollout?.canary) answer.has_canaries = true;
   const runs = runsOf(why, name);
   answer.actual.push(...instanceLines(why, instances), ...siteLines(why, instances), ...runs.slice(0, mostRuns).map(runLine));
-  if (entry) answer.actual.push(...limitLines(why, entry.record, instances));
+  if (entry) answer.actual.push(...limitLines(why, entry.record, instances), ...boundLines(entry.record, status));
   if (broken) blockBroken(why, `service ${name}`, broken, editCommand('service', name), 'its instances do not change');
   const observed = tables.statuses.get(name)?.record.observed_mod_revision ?? 0;
   if (entry && observed < entry.modRevision && leader !== undefined && !why.storeFull)
@@ -180,6 +183,18 @@ function siteLines({ tables }: Why, instances: readonly ServiceInstance[]): stri
   return own.size === 0 ? [] : [`callers prefer their own site; sites with a ready instance: ${[...own].sort().join(', ')}`];
 }
 
+function boundLines({ run }: Service, status: ServiceStatus | undefined): string[] {
+  const nodes = [...new Set((status?.last_nodes ?? []).flatMap(({ bound, node_id: id }) => (bound ? id : [])))];
+  const use = run?.join ? undefined : machineUseOf(run);
+  const bound = nodes.length === 0 || use === undefined ? [] : [`bound to ${listed(nodes)} until a drain or a loss, because it ${use}`];
+  return [
+    ...bound,
+    ...leftNodesOf(status)
+      .slice(0, mostInstances)
+      .map(({ message }) => message),
+  ];
+}
+
 function limitLines({ tables }: Why, service: Service, instances: readonly ServiceInstance[]): string[] {
   return [...new Set(instances.map(({ node_id: id }) => id))].flatMap((node) => {
     const condition = tables.nodes.get(node)?.record.conditions?.find(({ type }) => type === 'limits_off');
@@ -220,6 +235,7 @@ function blockRollout(why: Why, name: string, { blocked, rollout }: ServiceStatu
 
 const startReasons: ReadonlySet<string> = new Set([
   'no_node',
+  'bound_to_node',
   'node_unfit',
   'waiting_for_dependency',
   'quota_exceeded',

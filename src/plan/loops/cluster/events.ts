@@ -13,7 +13,7 @@ import { conditionEvents, eventId, type EventKind, type EventNote, type Reported
 import { explainMove } from '#plan/volumes/move-record.ts';
 import { missedEvents, runEvents } from '#plan/jobs/events.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { invalidReason } from '#plan/core/cluster/status.ts';
+import { invalidReason, leftNodesOf } from '#plan/core/cluster/status.ts';
 
 /** A completed action, and the tables from before it. */
 interface Done {
@@ -226,6 +226,9 @@ function statusEvents({ action, tables }: Done): EventNote[] {
   else if (before.desired !== after.desired && tables.services.get(id)?.record.run)
     notes.push({ ...subject, ...explain('scaled', { from: before.desired, to: after.desired }) });
   notes.push(...rolloutEvents(tables, subject, before?.rollout, after.rollout), ...missedEvents(tables, id, before, after));
+  const known = new Set(leftNodesOf(before).map(({ since }) => since));
+  const [left] = leftNodesOf(after).flatMap(({ since, slot: _slot, ...explained }) => (known.has(since) ? [] : explained));
+  if (left) notes.push({ ...subject, ...left });
   const reasons = (status: ServiceStatus | undefined): ReportedProblem[] =>
     (status?.blocked ?? []).map(({ reason, details, message, slot }) => ({
       type: reason,

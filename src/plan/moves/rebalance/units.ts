@@ -2,6 +2,7 @@
 // Guarantees: a unit without data moves while its service answers all calls. The placer alone decides whether a node fits, and whether it
 // suits a service better.
 import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
+import { machineUseOf } from '#model/apps/machine-use.ts';
 import { claimedPortsOf } from '#model/network/ports.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Move, Service, ServiceRevision } from '#model/core/generated.ts';
@@ -75,7 +76,9 @@ export function slotUnitOf(context: PlanContext, of: Settled, slot: number): Uni
 function whyFixed({ spec }: Settled, { record }: InstanceView): string | undefined {
   if (record.pinned) return 'it was placed by hand';
   if (record.state === 'completed') return 'it has completed';
-  return claimedPortsOf(spec).length > 0 ? 'clients reach it at a port of its machine' : undefined;
+  if (claimedPortsOf(spec).length > 0) return 'clients reach it at a port of its machine';
+  const use = machineUseOf(spec.run);
+  return use === undefined ? undefined : `it ${use}`;
 }
 
 /** Returns why an instance can't move by itself; undefined if it can. */

@@ -481,7 +481,7 @@ export class DockerEngine implements ContainerEngine {
     this.#changing.add(id);
     try {
       const start = (): Promise<void> => this.#targets.forStart(found, () => this.#start(found, usedCopies));
-      await this.#starts.run(() => this.#mounts.forStart(labelsOf(labels).instance, labels, start));
+      await this.#starts.run(() => this.#mounts.forStart(labelsOf(labels).instance, labels, usedCopies, start));
     } finally {
       this.#changing.delete(id);
       this.#forget(id);

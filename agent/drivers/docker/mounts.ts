@@ -1,7 +1,7 @@
 // What a container gets of its machine: paths, devices and named volumes.
 // Guarantees: checks each of them when the container is created, and again at each start, and Docker mounts what was checked. The list is a
 // label of the container, so it survives restarts of the agent, of Docker and of the machine.
-import { readdir, readFile, realpath } from 'node:fs/promises';
+import { readdir, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { type Ceiling, isRealDevice, type OpenPath, type PathUse, withHostPath, withRegularFile } from '#agent/grants/host-paths.ts';
@@ -10,9 +10,11 @@ import { singleFile } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
-import { mountPointsIn } from '#plan/grants/new-directories.ts';
+import { isScratch, mountPointsIn } from '#plan/grants/new-directories.ts';
 import { fileLabelOf } from '#plan/grants/relabel.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
+import { readMounts } from '#platform/system/fstab.ts';
+import { readBootId } from '#platform/system/machine-id.ts';
 import type { DataPlace } from './foreign-data.ts';
 import { Pins, pinsDirectory, withLayers } from './pins.ts';
 import type { DockerVolumes } from './volumes.ts';
@@ -36,6 +38,8 @@ interface Mounted {
   given: string[];
   /** The service has `mounts` in `run.sandbox.unconfined`. */
   isUnconfined?: boolean | undefined;
+  /** The directories that a boot may delete, and the boot in which the container was created. */
+  scratch?: { paths: string[]; bootId: string } | undefined;
 }
 
 function mountedOf(labels: Record<string, string>): Mounted {
@@ -91,12 +95,13 @@ export class ContainerMounts {
       }),
       ...devices.map(({ source }): Source => ({ kind: 'device', path: source, field: 'devices' })),
     ];
-    return this.#hold(spec.labels.instance, sources, (given) => {
+    return this.#hold(spec.labels.instance, sources, async (given) => {
+      const scratch = await scratchAmong(sources);
       const rest = [...given];
       const replaced = <Mount>(mounts: Mount[]): Mount[] => mounts.map((mount) => ({ ...mount, source: rest.shift() }));
       const isUnconfined = spec.sandbox.unconfined?.includes('mounts');
       // Also an empty list: otherwise the container would have the label of its image.
-      const labels = { ...container.labels, [mountsLabel]: JSON.stringify({ sources, given, isUnconfined } satisfies Mounted) };
+      const labels = { ...container.labels, [mountsLabel]: JSON.stringify({ sources, given, isUnconfined, scratch } satisfies Mounted) };
       return create({ ...spec, volumes: replaced(volumes), container: { ...container, devices: replaced(devices), labels } });
     });
   }
@@ -121,11 +126,20 @@ export class ContainerMounts {
         await relabelPath(source.path, fileLabelOf(source.relabel, mountLabel), this.#options.ceiling);
   }
 
-  /** Calls `start` for a container with these labels. Throws as `forCreate`, and `unit_broken` if only a new container is safe. */
-  forStart(instance: string, labels: Record<string, string>, start: () => Promise<void>): Promise<void> {
-    const { given: before, sources } = mountedOf(labels);
-    // A directory that has vanished may have had data.
-    const existing = sources.map((source) => ({ ...source, creates: false }));
+  /**
+   * Calls `start` for a container with these labels. `usedCopies`: its volumes and paths with data. Throws as `forCreate`, and `unit_broken`
+   * if only a new container is safe.
+   */
+  async forStart(
+    instance: string,
+    labels: Record<string, string>,
+    usedCopies: readonly string[],
+    start: () => Promise<void>,
+  ): Promise<void> {
+    const { given: before, scratch, sources } = mountedOf(labels);
+    const deleted = scratch && scratch.bootId !== (await readBootId()) ? scratch.paths.filter((path) => !usedCopies.includes(path)) : [];
+    // Any other directory that has vanished may have had data.
+    const existing = sources.map((source) => ({ ...source, creates: source.kind !== 'volume' && deleted.includes(source.path) }));
     return this.#hold(instance, existing, (given) => {
       if (given.every((one, at) => one === before[at])) return start();
       throw new PhotonError('unit_broken', `could not start ${instance}: a path that it mounts has moved since its creation`);
@@ -172,6 +186,18 @@ export class ContainerMounts {
   }
 }
 
+/** Finds the directories that the agent may create, and that a boot may delete. A socket or a file must not return as a directory. */
+async function scratchAmong(sources: readonly Source[]): Promise<Mounted['scratch']> {
+  const paths: string[] = [];
+  for (const source of sources) {
+    if (source.kind === 'volume' || !source.creates) continue;
+    const real = await realpath(source.path).catch(() => source.path);
+    if (isScratch(real, mountPointsIn(await readMounts())) && (await stat(real).catch(() => undefined))?.isDirectory())
+      paths.push(source.path);
+  }
+  return paths.length === 0 ? undefined : { paths, bootId: await readBootId() };
+}
+
 /** Adds a mount of the whole volume to that of its file. Otherwise Docker takes it for unused, and `docker volume prune` deletes it. */
 function withWholeVolume(volume: UnitSpec['volumes'][number], at: number): UnitSpec['volumes'] {
   const whole = { source: volume.source, target: `/.photoncloud-file-${at}`, readOnly: true, hidesImage: true };
@@ -190,7 +216,7 @@ async function pinFile(pins: Pins, name: string, volume: string, directory: stri
 }
 
 async function mountsBelow(path: string): Promise<string[]> {
-  const [directory, table] = await Promise.all([realpath(path), readFile('/proc/self/mounts', 'utf8')]);
+  const [directory, table] = await Promise.all([realpath(path), readMounts()]);
   return mountPointsIn(table).filter((point) => point !== directory && point.startsWith(join(directory, '/')));
 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mayCreate, mountPointOfUnit, mountPointsIn, unmountedAbove } from './new-directories.ts';
+import { isScratch, mayCreate, mountPointOfUnit, mountPointsIn, unmountedAbove } from './new-directories.ts';
 
 test('no directory takes the place of a socket, a device, or a file that needs no grant', () => {
   for (const path of ['/etc/timezone', '/var/run/docker.sock', '/dev/ttyUSB0', '/sys/fs/cgroup/x'])
@@ -22,4 +22,12 @@ UUID=1 / ext4 defaults 0 1
 test('a mount unit names its mount point, and a masked one has none', () => {
   assert.equal(mountPointOfUnit('[Mount]\nWhat=nas:/films\n#Where=/old\nWhere = /mnt/my films/\n'), '/mnt/my films');
   assert.equal(mountPointOfUnit(''), undefined);
+});
+
+test('a directory below /tmp or /run is scratch, unless it is on a disk that a boot only unmounts', () => {
+  const mounted = ['/', '/tmp', '/run', '/run/lock', '/dev/shm', '/tmp/disk', '/run/user/1000'];
+  for (const path of ['/tmp/cache', '/tmp/disk2', '/run/app/sockets', '/run/lock/app', '/dev/shm/app'])
+    assert.ok(isScratch(path, mounted), path);
+  for (const path of ['/srv/tmp/a', '/tmpfiles/a', '/var/tmp/a', '/tmp/disk', '/tmp/disk/a', '/run/user/1000/a', '/run/media/anna/disk'])
+    assert.ok(!isScratch(path, mounted), path);
 });

@@ -11,6 +11,15 @@ export function mayCreate(named: string, real: string): boolean {
   return [normalizePath(named), real].every((path) => !harmlessFiles.includes(path) && !ofOthers.test(path));
 }
 
+/** The directories that a boot empties, the innermost first. Desktops mount disks below /run/media. */
+const emptiedAtBoot = /^(\/tmp|\/run\/lock|\/run(?!\/media(?:\/|$))|\/dev\/shm)\//;
+
+/** Checks whether a boot may delete a directory with its files. One on a file system of its own is only hidden until that is mounted again. */
+export function isScratch(real: string, mounted: readonly string[]): boolean {
+  const top = emptiedAtBoot.exec(real)?.[1];
+  return top !== undefined && !mounted.some((point) => point.startsWith(`${top}/`) && isWithin(real, point));
+}
+
 /** Returns the mount points in a table like /etc/fstab or /proc/mounts. */
 export function mountPointsIn(table: string): string[] {
   return table.split('\n').flatMap((line) => {

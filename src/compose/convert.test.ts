@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { servicesNamed } from '#plan/stacks/short-names.ts';
+import { refuseStart } from '#plan/volumes/outside-writers.ts';
 import fc from '#model/testing/fast-check.ts';
 import { type Conversion, convertCompose, type ComposeInput } from './convert.ts';
 import { splitWords } from './command-line.ts';
@@ -584,10 +586,19 @@ test('services of a profile are converted on request', () => {
   assert.deepEqual(names({ variables: new Map([['COMPOSE_PROFILES', 'x,debug']]) }), ['a', 'b']);
 });
 
-test('a name that is too long with that of the stack is shown', () => {
-  const { lines } = convert({ 'compose.yaml': `services: { ${'a'.repeat(60)}: { image: a, expose: [1] } }` }, { stack: 'shop' });
-  assert.equal(lines.length, 1);
-  assert.match(lines.join(), /^compose.yaml:1: a{60}: name is refused: shop-a{60} would be longer than 63 characters/);
+test('names that are too long with that of the stack are shortened, and the services keep those of the file', () => {
+  const stack = 's'.repeat(40);
+  const [one, two, own] = [`${'a'.repeat(50)}_one`, `${'a'.repeat(50)}_two`, `${stack}-${'b'.repeat(23)}`];
+  const file = { [one]: { image: 'a' }, [two]: { image: 'a', depends_on: [one] }, [own]: { image: 'a' } };
+  const { lines, services } = convert({ 'compose.yaml': JSON.stringify({ services: file }) }, { stack });
+  assert.deepEqual([lines, new Set(services.map(({ name }) => name)).size], [[], 3]);
+  for (const [at, name] of [one, two, own].entries()) {
+    assert.deepEqual(services[at]?.aliases, [name.replace('_', '-')]);
+    assert.deepEqual(servicesNamed(services, name), [services[at]]);
+  }
+  assert.deepEqual(services[1]?.after_started, [services[0]?.name]);
+  const uses = [{ container: 'old', project: 'other', service: one, target: '/data' }];
+  assert.throws(() => refuseStart(services[0]?.name ?? '', { source: 'data', uses, writers: ['old'] }, true), /the container old/);
 });
 
 test('a profile changes no name of another service', () => {

@@ -1,5 +1,6 @@
 // Names of compose services as names of records. The mesh finds `my_db` and `My-DB` at the service `my-db`, and within a stack also the
 // aliases of a service.
+import { nameInStack } from '#model/stacks/names.ts';
 import type { Report } from './file/findings.ts';
 import { type Fields, fieldsOf, isList, itemsOf, type Part, textOf, withFields } from './file/part.ts';
 
@@ -11,9 +12,6 @@ export interface ServiceName {
   /** The name of the record without that of its stack. */
   short?: string;
 }
-
-/** Of a DNS label. */
-const longestName = 63;
 
 function recordName(name: string): string {
   return name
@@ -47,13 +45,6 @@ export function serviceNamesOf(
     taken.set(short, name);
     if (stack !== undefined) {
       const record = recordInStack(stack, name, all);
-      if (record.length > longestName)
-        report(
-          'refused',
-          part,
-          `${name}: name`,
-          `${record} would be longer than ${longestName} characters; choose a shorter one, or a shorter stack`,
-        );
       // The name of a service has precedence over an alias of another one.
       const others = aliasesOf(name, services).filter((alias) => !hosts.has(hostOf(alias)));
       names.set(name, inStack(stack, record, [name, ...others]));
@@ -72,7 +63,7 @@ export function serviceNamesOf(
 export function recordInStack(stack: string, name: string, all: Fields): string {
   const short = recordName(name);
   const rest = short.startsWith(`${stack}-`) ? short.slice(stack.length + 1) : '';
-  return rest !== '' && ![...all.keys()].some((other) => recordName(other) === rest) ? short : `${stack}-${short}`;
+  return nameInStack(stack, rest !== '' && ![...all.keys()].some((other) => recordName(other) === rest) ? rest : short);
 }
 
 function inStack(stack: string, record: string, aliases: readonly string[]): ServiceName {

@@ -8,6 +8,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Node, Run, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
+import { isNamedAfter } from '#model/stacks/names.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type ForeignData, howToStop, isSystemPath } from '#plan/volumes/outside-writers.ts';
@@ -433,8 +434,11 @@ export function twinsOf(facts: ExistingFacts, all: readonly Service[]): string[]
   if (desired.some((service) => hasRun(service, facts))) return [];
   const twins = Map.groupBy(all, ({ stack }) => stack);
   return [...twins].flatMap(([stack, services]) => {
+    const namesOfService = (name: string): string[] => [name.slice(own.length + 1), facts.project.services.get(name) ?? ''];
     const isAlike = ({ name, run }: Service): boolean =>
-      services.some((one) => one.name === `${stack}${name.slice(own.length)}` && one.run?.image === run?.image);
+      services.some(
+        (one) => one.run?.image === run?.image && namesOfService(name).some((short) => isNamedAfter(one.name, stack ?? '', short)),
+      );
     const hasData = volumes.some(({ sources }) => sources.some((source) => source.startsWith(`${stack}_`)));
     return stack !== undefined && stack !== own && hasData && desired.every(isAlike) ? stack : [];
   });

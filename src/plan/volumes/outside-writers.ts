@@ -3,6 +3,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { isMachineFile } from '#model/volumes/mounts.ts';
 import type { OldContainer } from '#model/stacks/takeover.ts';
 import { isObject } from '#model/core/json.ts';
+import { isNamedAfter } from '#model/stacks/names.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { imageReference } from '#model/apps/startable.ts';
 import { isImageId } from '#plan/images/reference.ts';
@@ -63,7 +64,11 @@ export function isSystemPath(source: string): boolean {
  * no database. A file server must not keep the app down then, so only the app's predecessor of Docker Compose counts.
  */
 export function refuseStart(service: string, { source, uses, writers }: Omit<ForeignData, 'is_empty'>, mayShare: boolean): void {
-  const predecessors = uses.filter((use) => `-${service}`.endsWith(`-${use.service.toLowerCase().replaceAll(/[_.]+/g, '-')}`));
+  const stacks = [...service.matchAll(/-/g)].map(({ index }) => service.slice(0, index));
+  const predecessors = uses.filter(({ service: name }) => {
+    const isShortened = stacks.some((stack) => isNamedAfter(service, stack, name));
+    return isShortened || `-${service}`.endsWith(`-${name.toLowerCase().replaceAll(/[_.]+/g, '-')}`);
+  });
   const blocking = writers.filter((one) => !mayShare || predecessors.some(({ container }) => container === one));
   const problem = `the container ${blocking.join(', ')}, which is not of the cluster, writes to ${source}`;
   if (blocking.length > 0) throw new PhotonError('process_failed', problem, { next: howToStop(blocking) });

@@ -87,7 +87,8 @@ test('a user that is not root reads a secret, and its own file with mode 0600', 
   const { admin, first } = cluster;
   await first.write('/srv/user/password', 'secret\n');
   await first.write('/srv/user/key', 'key\n', 0o600);
-  await first.must('chown 1000:1000 /srv/user/key');
+  // With a second name, the file is copied into a secret.
+  await first.must('chown 1000:1000 /srv/user/key; ln /srv/user/key /srv/user/link');
   const keys = { user: '1000', secrets: ['password'], volumes: ['./key:/key:ro'] };
   await deploy(admin, 'user', '/srv/user', keys, { secrets: { password: { file: './password' } } });
   assert.equal(await inside('user', 'cat /run/secrets/password /key; stat -c "%a %u" /key'), 'secret\nkey\n600 1000\n');
@@ -134,4 +135,31 @@ test("a deployer's single file is writable, survives an update, and is never a l
   await first.must('ln -sf /etc/shadow /var/lib/docker/volumes/file_dir_*/_data/file');
   await deploy(deployer, 'file', '/srv/file', { ...keys, environment: { VERSION: '3' } }, {}, []);
   await waitFor('the refusal', async () => (await admin.ctl(['why', 'file-app'])).stdout.includes('no regular file'));
+});
+
+test("an edit of an operator's read-only file arrives at once, and that of a deployer's with the next deployment", async () => {
+  const { admin, first } = cluster;
+  const keys = { volumes: ['./app.conf:/app.conf:ro'] };
+  for (const stack of ['live', 'copied']) await first.write(`/srv/${stack}/app.conf`, '1\n', 0o644);
+  await deploy(admin, 'live', '/srv/live', keys);
+  assert.match(await deploy(deployer, 'copied', '/srv/copied', keys), /a copy of \.\/app\.conf; after an edit, deploy again/);
+  await first.must('echo 2 | tee /srv/live/app.conf >/srv/copied/app.conf');
+  assert.equal(await inside('live', 'cat /app.conf; echo 3 2>&- >/app.conf || echo refused'), '2\nrefused\n');
+  await deploy(deployer, 'copied', '/srv/copied', keys);
+  assert.equal(await inside('copied', 'cat /app.conf'), '2\n');
+});
+
+test('after a reboot, directories below /tmp and /run are created again, but none that may have had data', async () => {
+  const { admin, first } = cluster;
+  await first.must('mkdir /run/disk; mount -t tmpfs tmpfs /run/disk');
+  const mounts = { scratch: ['/tmp/cache/a:/a', '/run/app:/b'], mounted: ['/run/disk/a:/a'], project: ['./a:/a'] };
+  for (const [stack, volumes] of Object.entries(mounts)) await deploy(admin, stack, `/tmp/${stack}`, { volumes });
+  await first.reboot();
+  await waitFor('the app', async () => (await inside('scratch', 'touch /a/file /b/file; echo done')) === 'done\n');
+  await first.must('ls /tmp/cache/a/file /run/app/file');
+  for (const stack of ['mounted', 'project'])
+    await waitFor(`the reason of ${stack}`, async () =>
+      /a (does not exist|is missing) on/.test((await admin.ctl(['why', `${stack}-app`])).stdout),
+    );
+  await first.must('test ! -e /run/disk -a ! -e /tmp/project');
 });

@@ -1,5 +1,6 @@
 // Volumes and tmpfs of compose files.
 import type { Run } from '#model/core/generated.ts';
+import { shortened } from '#model/apps/unit-names.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import type { FoundFile } from './file/load.ts';
@@ -28,7 +29,7 @@ export const volumes: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) 
 
 /** Returns the prefix of the names that a service's anonymous volumes get. */
 export function volumePrefix({ project, service }: Scope): string {
-  return `${project.name}_${service}`.replaceAll(/[^a-zA-Z0-9_-]+/g, '_').slice(0, 110);
+  return shortened(`${project.name}_${service}`.replaceAll(/[^a-zA-Z0-9_-]+/g, '_'), 110);
 }
 
 /** Returns the per-slot volume for an anonymous volume at `target`. */
@@ -134,12 +135,9 @@ function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'si
   return { ...(pool && { pool: textOf(pool) }), ...(size && { size_bytes: bytesOf(size, 'x-photoncloud.size_bytes', scope) }) };
 }
 
-/**
- * Converts a bind mount. Unless an app can write to it, a file beside the compose file becomes a secret if it is private, and else, as
- * text, part of the record.
- */
+/** Converts a bind mount. A file beside the compose file that is only read is copied, unless a deployment finds a place for it. */
 function bindOf(item: Part, { isReadOnly, mustExist, relabel, source, target }: Mount, scope: Scope): Run {
-  const { files, places } = scope.project;
+  const { files, isDeployment, places } = scope.project;
   const path = files.resolve(item.source.directory, source);
   if (harmlessFiles.includes(path)) {
     if (!isReadOnly) scope.report('note', item, `the mount of ${path}`, 'it becomes read-only, so that it needs no grant');
@@ -150,14 +148,10 @@ function bindOf(item: Part, { isReadOnly, mustExist, relabel, source, target }: 
   const isRelative = source.startsWith('.') || (isBeside && found?.kind === 'file');
   const place = isRelative ? places?.get(path) : undefined;
   const isLeftHere = isRelative && places !== undefined && !place;
-  if (found && isBeside && !place && isReadOnly) {
-    const { mode, text } = found;
-    const value = isPrivate(found) && bytesOfFile(found);
-    if (value)
-      return { secrets: [{ ...privateFile({ ...found, path, relative: relativeName(path, scope.project) }, value, scope), target }] };
-    if (text !== undefined) return { files: [{ path: target, content: text, ...(mode !== undefined && { mode }) }] };
-  }
-  if (isRelative) addRelative(path, found, !isReadOnly, scope.project);
+  const copy = found && isBeside && !place && isReadOnly ? copyOf(found, path, target, scope) : undefined;
+  // A deployment converts the files again once it has decided the places.
+  if (copy && (!isDeployment || places)) return copy;
+  if (isRelative) addRelative(path, found, { isWritten: !isReadOnly, mayBeCopied: copy !== undefined }, scope.project);
   if (isLeftHere) scope.report('note', item, `the file ${source}`, `it is not sent; each machine that runs the app needs ${path}`);
   const { constraint: _constraint, ...placed } = { source: path, ...place };
   // The agent would create a directory in place of a file.
@@ -168,6 +162,15 @@ function bindOf(item: Part, { isReadOnly, mustExist, relabel, source, target }: 
   return { volumes: [{ ...placed, target, ...access, ...(isNeeded && { must_exist: true }), ...label }] };
 }
 
+/** Copies a file into a secret if it is private, and else, as text, into the record. Undefined if neither is possible. */
+function copyOf(found: FoundFile, path: string, target: string, scope: Scope): Run | undefined {
+  const { mode, text } = found;
+  const value = isPrivate(found) && bytesOfFile(found);
+  if (value)
+    return { secrets: [{ ...privateFile({ ...found, path, relative: relativeName(path, scope.project) }, value, scope), target }] };
+  return text === undefined ? undefined : { files: [{ path: target, content: text, ...(mode !== undefined && { mode }) }] };
+}
+
 function relativeName(path: string, { directory }: Project): string {
   const [from, to] = [directory, path].map((one) => one.split('/').filter(Boolean)) as [string[], string[]];
   const differs = from.findIndex((part, at) => part !== to[at]);
@@ -175,10 +178,22 @@ function relativeName(path: string, { directory }: Project): string {
   return [...up, ...to.slice(differs < 0 ? from.length : differs)].join('/');
 }
 
-function addRelative(path: string, found: FoundFile | undefined, isWritten: boolean, project: Project): void {
+function addRelative(
+  path: string,
+  found: FoundFile | undefined,
+  use: { isWritten: boolean; mayBeCopied: boolean },
+  project: Project,
+): void {
   const { relative } = project;
-  const name = relativeName(path, project);
-  relative.set(path, { path, name, ...(found && { kind: found.kind }), isWritten: isWritten || relative.get(path)?.isWritten === true });
+  const { isWritten = false, mayBeCopied = true } = relative.get(path) ?? {};
+  const uses = { isWritten: isWritten || use.isWritten, mayBeCopied: mayBeCopied && use.mayBeCopied };
+  relative.set(path, {
+    path,
+    name: relativeName(path, project),
+    ...(found && { kind: found.kind }),
+    ...(found?.linked && { isLinked: true }),
+    ...uses,
+  });
 }
 
 /** Adds the constraints that keep a service on the machine that has its relative paths. */

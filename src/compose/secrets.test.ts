@@ -16,7 +16,7 @@ function convert(services: string, rest = '') {
   const text = `services: { ${services} }\n${rest}`;
   const request = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: { PASSWORD: 'swordfish' } };
   const input = composeInputOf({ ...request, files: { ...files, '/app/compose.yaml': { kind: 'file', text } } });
-  const { findings, secrets, services: records } = convertCompose({ ...input, stack: 'shop', isDeployment: true });
+  const { findings, secrets, services: records } = convertCompose({ ...input, stack: 'shop', isDeployment: true, places: new Map() });
   const values = Object.fromEntries(secrets.map(({ name, value }) => [name, value]));
   return { run: records.at(-1)?.run, values, lines: findings.map(describeFinding).join('\n') };
 }

@@ -23,7 +23,7 @@ const differences: Readonly<Record<string, RegExp>> = {
   swap: /^deployed: swap$/,
   '`secrets` and `configs` without a `file`': /^variables: mount \/(text|variable|run\/secrets\/\w+)$/,
 };
-const secretMount = /: mount \S*\/(private|keystore|secrets\/\w+)$/;
+const secretMount = /: mount \S*\/secrets\/\w+$/;
 const password = 'swordfish-4711';
 const seen = new Set<string>();
 

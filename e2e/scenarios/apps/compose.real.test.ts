@@ -42,18 +42,20 @@ services:
     command: [/busybox, sh, -c, '/busybox httpd -p 9443 -h /private && exec /busybox httpd -f -p 8080 -h /www']
     ports: ['$PUBLISHED:9443', '8080']
     expose: [8080]
-    volumes: ['./page:/www/page:ro', './page:/private/admin:ro', 'data:/data']
+    volumes: ['data:/data']
+    configs: [{ source: page, target: /www/page }, { source: page, target: /private/admin }]
     healthcheck: { <<: *check, test: [CMD, /busybox, wget, -q, -O, /dev/null, 'http://my_api:8080/page'] }
   db:
     image: $IMAGE
     container_name: main_db.local
     expose: [8080]
-    volumes: ['./page:/www/page:ro']
+    configs: [{ source: page, target: /www/page }]
   setup:
     image: $IMAGE
     entrypoint: [/busybox, wget, -q, -O, /dev/null, 'http://my_api:8080/page']
     depends_on: { my_api: { condition: service_healthy } }
 volumes: { data: }
+configs: { page: { file: ./page } }
 `;
 
 const published = { blog: await freePort('0.0.0.0'), shop: await freePort('0.0.0.0') };

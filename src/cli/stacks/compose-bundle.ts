@@ -1,7 +1,7 @@
 // Collects compose files, and the files and variables that they use, from this machine. Asks this machine's Docker and the
 // registries what the images declare.
 import { isUtf8 } from 'node:buffer';
-import { readFileSync, type Stats, statSync } from 'node:fs';
+import { readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 import type { ImageBuild } from '#compose/build.ts';
@@ -32,7 +32,8 @@ export function readLocal(path: string): FoundFile | undefined {
   if (!found?.isFile()) return found && { kind: found.isDirectory() ? 'directory' : 'other' };
   const { gid, mode, uid } = found;
   const permissions = { mode: (mode & 0o777).toString(8).padStart(4, '0'), owner: `${uid}:${gid}` };
-  return { kind: 'file', ...permissions, ...(found.size <= largestSecretBytes && contentOf(path)) };
+  const isLinked = found.nlink > 1 || realpathSync(path) !== resolve(path);
+  return { kind: 'file', ...permissions, ...(isLinked && { linked: true }), ...(found.size <= largestSecretBytes && contentOf(path)) };
 }
 
 /** Returns the status of a path; undefined if it is missing. Mounted directories of other users need not be readable here. */

@@ -19,6 +19,8 @@ export interface FoundFile {
   mode?: string;
   /** `uid:gid`. */
   owner?: string;
+  /** Its path passes a symlink, or it has a hard link. An agent may refuse to mount it. */
+  linked?: boolean;
 }
 
 export interface Files {

@@ -129,6 +129,35 @@ test('a writable file stays writable: on a node it is the file itself, and from 
   for (const later of [{ file, version: '2' }, { file: null }]) assert.deepEqual((await deploy(later)).volume, volume);
 });
 
+const config = { kind: 'file', text: 'x', mode: '0644' } as const;
+
+test('on a node, a read-only file is the file itself, even a private one, and stays so for deployments from elsewhere', async () => {
+  for (const file of [config, { ...config, mode: '0600' }]) {
+    const { deploy } = await cluster('./data:/data:ro');
+    const { record, said, volume } = await deploy({ machine: 'a', file });
+    assert.deepEqual(volume, { source: '/shop/data', target: '/data', origin: 'shop:./data', read_only: true, must_exist: true });
+    assert.deepEqual([record.run?.files, record.run?.secrets, record.placement], [undefined, undefined, { constraints: ['node.id==a'] }]);
+    assert.doesNotMatch(said, /copy/);
+    const later = await deploy({ file });
+    assert.deepEqual(later.record, record);
+    assert.match(later.said, /local changes were not sent/);
+  }
+});
+
+test('a read-only file is copied from another machine and from then on, if it is a link, and for replicas on several machines', async () => {
+  const { deploy } = await cluster('./data:/data:ro');
+  const results = [
+    await deploy({ file: config }),
+    await deploy({ machine: 'a', file: config }),
+    await (await cluster('./data:/data:ro')).deploy({ machine: 'a', file: { ...config, linked: true } }),
+    await (await cluster('./data:/data:ro', 'scale: 2, ')).deploy({ machine: 'a', file: config }),
+  ];
+  for (const { record, said, volume } of results) {
+    assert.deepEqual([record.run?.files?.[0]?.content, volume, record.placement], ['x', undefined, undefined]);
+    assert.match(said, /Containers get a copy of .\/data; after an edit, deploy again/);
+  }
+});
+
 test('a directory that becomes read-only keeps its data, also beside another directory', async () => {
   const { deploy, placeOn } = await cluster('./data:/data", "./logs:/logs');
   const { volume } = await deploy({});

@@ -12,6 +12,7 @@ import { nameOf } from '#ops/store/kinds.ts';
 import { listKind } from '#ops/store/read.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
+import { listed } from '#model/core/phrases.ts';
 import { isWithin } from '#model/core/path.ts';
 import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/paths.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
@@ -58,9 +59,11 @@ export async function* placePaths(
   found: ReadonlyMap<string, Place>,
 ): AsyncGenerator<MessageEvent, Placed> {
   const placed: Placed = { places: new Map(found), transfers: [], unsent: new Map() };
+  const copied: RelativePath[] = [];
   for (const one of relative.filter(({ path }) => !found.has(path))) {
     const decision = decidePlace(one, facts);
-    if (decision.state === 'none') continue;
+    if (decision.state === 'copied') copied.push(one);
+    if (!('place' in decision)) continue;
     const { name, path } = one;
     const { moved, state } = decision;
     if (moved && (await context.directories.isMissing(decision.place.source))) {
@@ -80,7 +83,12 @@ export async function* placePaths(
     else if (one.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
       yield { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
   }
-  yield* warnOfNested(relative, placed.places);
+  const names = listed(copied.map(({ name }) => name));
+  if (copied.length > 0) yield { type: 'note', message: `Containers get a copy of ${names}; after an edit, deploy again` };
+  yield* warnOfNested(
+    relative.filter((one) => !copied.includes(one)),
+    placed.places,
+  );
   return placed;
 }
 

@@ -21,6 +21,10 @@ export interface RelativePath {
   /** Absent if it does not exist. */
   kind?: 'file' | 'directory' | 'other';
   isWritten: boolean;
+  /** A file that is only read, and that records or secrets can hold. */
+  mayBeCopied: boolean;
+  /** The agent may refuse to mount it. */
+  isLinked?: boolean;
 }
 
 /** What the mounts of a relative path become. */
@@ -50,10 +54,13 @@ export interface PlaceFacts {
 
 /**
  * `here`: the path itself. `elsewhere`: a path of a previous deployment. `filled`: a volume that may have data. `new`: a volume that gets the
- * local files. `none`: a socket, a device or what can't be read, which stays on this machine. `moved`: the place if the path of a previous
- * deployment, which is on this machine, no longer exists.
+ * local files. `none`: a socket, a device or what can't be read, which stays on this machine. `copied`: a file that each
+ * deployment copies. `moved`: the place if the path of a previous deployment, which is on this machine, no longer exists.
  */
-export type Decision = { state: 'here' | 'elsewhere' | 'filled' | 'new'; place: Place; moved?: Place } | { state: 'none' };
+export type Decision =
+  | { state: 'here' | 'elsewhere' | 'filled' | 'new'; place: Place; moved?: Place }
+  | { state: 'none' }
+  | { state: 'copied' };
 
 /** A machine that lacks the path sees by the name of its volume that it is a file. */
 const fileSuffix = '.file';
@@ -77,8 +84,9 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
   const isWritable = source === base || source === base + fileSuffix;
   const isKept = isWritable ? hasData || !relative.kind : !relative.isWritten && !relative.kind;
   if (source !== undefined && isKept) return { state: 'filled', place: { ...volumeOf(source), ...(content !== undefined && { content }) } };
-  if (source === undefined && mayBeBeside(relative, here, facts))
+  if (source === undefined && mayBeBeside(relative, here, facts) && !needsCopy(relative, here, facts))
     return { state: 'here', place: { source: path, origin, ...constraintFor(here.map(({ node_id: id }) => id)) } };
+  if (relative.mayBeCopied) return { state: 'copied' };
   return kind === 'other' ? { state: 'none' } : { state: 'new', place: volumeOf(kind === 'file' ? base + fileSuffix : base) };
 }
 
@@ -131,6 +139,17 @@ function mayBeBeside({ isWritten, path }: RelativePath, here: readonly Node[], f
   // A global service needs its files on every node.
   if (!facts.mayGrant || users.some(({ mode }) => mode === 'global')) return false;
   return here.some((node) => isAllowed(node) && users.every((service) => mayRun(service, node, facts)));
+}
+
+/** Checks whether a file on the node is still copied: it is a link, a previous deployment has copied it, or replicas need it elsewhere. */
+function needsCopy({ isLinked = false, mayBeCopied, path }: RelativePath, here: readonly Node[], facts: PlaceFacts): boolean {
+  const needsIt = (service: Service): boolean => {
+    const { files = [], secrets = [] } = facts.present.find(({ name }) => name === service.name)?.run ?? {};
+    const copies = [...files.map((one) => one.path), ...secrets.map(({ target }) => target)];
+    if (service.run?.volumes?.some(({ source, target }) => source === path && copies.includes(target))) return true;
+    return (service.replicas ?? 1) > 1 && facts.nodes.some((node) => !here.includes(node) && mayRun(service, node, facts));
+  };
+  return mayBeCopied && (isLinked || usersOf(path, facts).some(needsIt));
 }
 
 /** Checks whether an operator's deployment may take places from a record. A deployer can write any record, so its grant must cover them. */

@@ -14,6 +14,7 @@ import {
   parseLogsPath,
   parseNetworkPath,
   parseProjectPath,
+  parseTraefikPath,
   parseVolumesPath,
   systemPath,
   usagePath,
@@ -81,8 +82,17 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   route('GET', '/v1/network', parseNetworkPath, (_client, peers, _, response) => answerPaths(options, peers, response));
   route('GET', volumesPath, exactly(volumesPath), (_client, _path, _, response) => answerVolumes(options, response));
   route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (_client, ...given) => answerArchive(options, ...given));
-  route('GET', '/v1/data', parseDataPath, (_client, query, _, response) => answerFound(options, query, response));
-  route('GET', '/v1/data/:stack', parseProjectPath, (_client, stack, _, response) => answerFound(options, stack, response));
+  route('GET', '/v1/data', parseDataPath, (_client, query, _, response) =>
+    query.containers
+      ? answerFound(options, (foreign) => foreign?.containers(query) ?? [], response, 'takeover')
+      : answerFound(options, (foreign) => foreign?.find(query) ?? [], response),
+  );
+  route('GET', '/v1/data/:stack', parseProjectPath, (_client, stack, _, response) =>
+    answerFound(options, (foreign) => foreign?.hasProject(stack) ?? false, response),
+  );
+  route('GET', '/v1/data/:stack/traefik', parseTraefikPath, (_client, _stack, _, response) =>
+    answerFound(options, (foreign) => foreign?.traefikNetworks() ?? [], response),
+  );
   route('GET', externalNetworksPath, exactly(externalNetworksPath), (_client, _path, _, response) =>
     answerExternalNetworks(options, response),
   );

@@ -3,7 +3,6 @@ import type { ServerResponse } from 'node:http';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
-import type { DataQuery } from '#plan/volumes/outside-writers.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import type { NodeVolumes } from '#agent/explain/usage/volumes.ts';
 
@@ -36,14 +35,18 @@ export async function answerDeletion(
   else refuse(response, 404, 'not_found', `this node has no volume ${name}`);
 }
 
-/** Answers a query, or whether Docker Compose has a project with the name of a stack. */
-export async function answerFound({ foreign, policy }: VolumeSource, asked: DataQuery | string, response: ServerResponse): Promise<void> {
-  const refusal = functionRefusal(typeof asked !== 'string' && asked.containers ? 'takeover' : 'volumes', policy());
+/** Answers a question about what other programs have on this node. */
+export async function answerFound(
+  { foreign, policy }: VolumeSource,
+  find: (foreign: Driver['foreign']) => unknown,
+  response: ServerResponse,
+  purpose: 'takeover' | 'volumes' = 'volumes',
+): Promise<void> {
+  const refusal = functionRefusal(purpose, policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   // Proves to the client that the agent answers: a disk may have to spin up.
   response.writeHead(200, head).flushHeaders();
-  const find = async (query: DataQuery) => (await (query.containers ? foreign?.containers(query) : foreign?.find(query))) ?? [];
-  const found = typeof asked === 'string' ? ((await foreign?.hasProject(asked)) ?? false) : await find(asked);
+  const found = await find(foreign);
   response.end(`${JSON.stringify({ found })}\n`);
 }
 

@@ -65,6 +65,7 @@ export interface Driver {
     find(query: DataQuery): Promise<ForeignData[]>;
     containers(query: DataQuery): Promise<ComposeContainer[]>;
     hasProject(name: string): Promise<boolean>;
+    traefikNetworks(): Promise<string[]>;
   };
   readonly oldContainers?: OldContainers;
   /** The networks of other programs. Throws engine_*. */

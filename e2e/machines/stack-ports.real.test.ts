@@ -1,8 +1,9 @@
-// Stacks on two machines: a name leads to every port of a container, and networks connect and confine.
+// Stacks on two machines: a name leads to every port of a container, networks connect and confine, and a published port keeps its address.
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:http';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
+import { nameInStack } from '#model/stacks/names.ts';
 import { readRecord } from '#e2e/harness/records.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { instances, policyOf } from '#e2e/scenarios/support.ts';
@@ -56,6 +57,20 @@ const stacks = {
 const setMeshAccess = async (access: string): Promise<void> =>
   cluster.admin.apply([{ kind: 'ClusterMeta', ...(await readRecord(cluster, 'meta')), mesh_access: access }]);
 
+/** Runs a command that must succeed, and returns all that it prints. */
+async function ctl(...args: string[]): Promise<string> {
+  const { code, stderr, stdout } = await cluster.admin.ctl(args);
+  assert.equal(code, 0, stdout + stderr);
+  return stdout + stderr;
+}
+
+const wait = `--wait=${patienceMs / 1000}s`;
+
+async function deploy(stack: string, text: string): Promise<string> {
+  await cluster.first.write(`/srv/${stack}/compose.yaml`, text);
+  return ctl('stack', 'deploy', stack, '-f', `/srv/${stack}/compose.yaml`, wait);
+}
+
 before(async () => {
   cluster = await installCluster({ name: 'stack-ports', machines: [{ labels: 'zone=a' }, { labels: 'zone=b' }] });
   const { gateway } = cluster.net;
@@ -64,12 +79,7 @@ before(async () => {
   outside = createServer((_request, answer) => answer.end('outside')).listen(8099, gateway);
   for (const machine of cluster.machines) await machine.write('/etc/resolv.conf', `nameserver ${gateway}\n`);
   await setMeshAccess('allow');
-  for (const [name, content] of Object.entries(stacks)) {
-    const file = `/srv/${name}/compose.yaml`;
-    await cluster.first.write(file, JSON.stringify(content));
-    const { code, stderr, stdout } = await cluster.admin.ctl(['stack', 'deploy', name, '-f', file, `--wait=${patienceMs / 1000}s`]);
-    assert.equal(code, 0, stdout + stderr);
-  }
+  for (const [name, content] of Object.entries(stacks)) await deploy(name, JSON.stringify(content));
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(async () => {
@@ -149,4 +159,48 @@ test('with mTLS and without a default that allows calls, the networks of the sta
     'a stack to be refused outside of the common network',
     async () => (await greeting('edge-caddy', 'shop-db', 3306)) !== 'db',
   );
+});
+
+test('services whose names are too long together with that of their stack call each other, and commands find them', async () => {
+  const stack = 'a-stack-with-a-name-of-40-characters-xyz';
+  const [near, far] = ['a_service_with_a_long_name_near', 'a_service_with_a_long_name_far'];
+  const services = { [near]: container('a', greeter(80, 'near')), [far]: container('b', greeter(80, 'far'), { volumes: ['/data'] }) };
+  await deploy(stack, JSON.stringify({ services }));
+  const [caller = '', other = ''] = [near, far].map((name) => nameInStack(stack, name.replaceAll('_', '-')));
+  await answers(caller, far, 80, 'far');
+  await answers(other, near, 80, 'near');
+  assert.match(await ctl('why', far), /1 of 1 ready/);
+});
+
+test('labels for Traefik lead to a route that is accepted, unless a Traefik outside of the cluster is on the network', async () => {
+  const labels = JSON.stringify(['traefik.http.routers.web.rule=Host(`web.example`)']);
+  const file = (more = ''): string =>
+    `services:\n  web:\n    image: ${busyboxImage}\n    expose: [8080]\n    labels: ${labels}\n  ${more}\nnetworks: { default: { name: outer } }`;
+  const preview = async (text: string): Promise<string> => {
+    await cluster.first.write('/srv/labels.yaml', text);
+    return ctl('stack', 'deploy', 'labels', '-f', '/srv/labels.yaml', '--dry-run');
+  };
+  const [line = assert.fail()] = /^ {2}x-photoncloud: .*$/m.exec(await preview(file())) ?? [];
+  assert.doesNotMatch(await preview(file(line)), /Traefik/);
+  await cluster.first.must(`docker network create outer; docker run --detach --name edge-traefik-1 --network outer ${busyboxImage}`);
+  assert.doesNotMatch(await preview(file()), /Traefik/);
+});
+
+test('a published port keeps its address through an update and a stop, and a drain says that it moves', async () => {
+  const [first, second] = [cluster.first, cluster.machine(2)];
+  const file = (text: string): string =>
+    JSON.stringify({ services: { web: container('', greeter(80, text), { deploy: {}, ports: ['8088:80'], stop_grace_period: '1s' }) } });
+  const answer = async ({ ip }: { ip: string }): Promise<string> => (await first.run(`busybox nc ${ip} 8088`)).stdout.trim();
+  await ctl('node', 'cordon', second.name);
+  await deploy('site', file('one'));
+  // The second machine has fewer instances.
+  await ctl('node', 'uncordon', second.name);
+  await deploy('site', file('two'));
+  assert.equal(await answer(first), 'two');
+  for (const verb of ['stop', 'start']) await ctl('stack', verb, 'site', wait);
+  assert.equal(await answer(first), 'two');
+  assert.match(await ctl('node', 'drain', first.name), /service\/site-web publishes ports on node-1\. Once it has moved/);
+  const moved = /slot 0 now publishes ports on node-2, and no longer on node-1, because that node was drained/;
+  await waitFor('the move', async () => moved.test((await cluster.admin.ctl(['why', 'site-web'])).stdout));
+  assert.equal(await answer(second), 'two');
 });

@@ -122,6 +122,15 @@ export function parseProjectPath(url: string): string | undefined {
   return /^\/v1\/data\/([a-z0-9-]{1,40})$/.exec(url)?.[1];
 }
 
+export function traefikPath(stack: string): string {
+  return `${projectPath(stack)}/traefik`;
+}
+
+/** Returns the stack that asks; undefined for any other URL. */
+export function parseTraefikPath(url: string): string | undefined {
+  return parseProjectPath(/^(.*)\/traefik$/.exec(url)?.[1] ?? '');
+}
+
 export const volumesPath = '/v1/volumes';
 
 /** How long a client or a controller waits for a deletion: an engine needs long to delete millions of files. */

@@ -44,6 +44,7 @@ import {
   logsPath,
   networkPath,
   projectPath,
+  traefikPath,
   relayPath,
   systemPath,
   usagePath,
@@ -177,6 +178,12 @@ export class ClusterAgents {
   async externalNetworks(nodeId: string, signal: AbortSignal): Promise<ExternalNetwork[]> {
     const found = await this.#found(nodeId, externalNetworksPath, signal);
     if (Array.isArray(found) && found.every(isExternalNetwork)) return found;
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
+  }
+
+  async traefikNetworks(nodeId: string, stack: string, signal: AbortSignal): Promise<string[]> {
+    const found = await this.#found(nodeId, traefikPath(stack), signal);
+    if (Array.isArray(found)) return found.filter((name) => typeof name === 'string');
     throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid answer`);
   }
 

@@ -3,6 +3,7 @@
 import type { Service } from '#model/core/generated.ts';
 import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
 import { isCalled } from '#model/network/ports.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { validateInput } from '#model/validation/input.ts';
 import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/existing-data.ts';
@@ -25,9 +26,10 @@ import { withRestartPolicy } from './lifecycle.ts';
 import { serviceNamesOf, recordInStack, type ServiceName } from './names.ts';
 import { attachmentFieldsOf, namedNetworksOf } from './external-networks.ts';
 import { networkFieldsOf } from './networks.ts';
-import { withPorts, withUdpPorts } from './ports.ts';
+import { takesCalls, withPorts, withUdpPorts } from './ports.ts';
 import type { GivenSecret, Piece, Project, Scope } from './scope.ts';
 import { piecesOf } from './service-keys.ts';
+import { type TraefikRoutes, traefikRoutesOf } from './traefik.ts';
 
 export interface ComposeInput {
   /** Later files override earlier ones. */
@@ -71,6 +73,8 @@ export interface Conversion {
   namedNetworks: ReadonlyMap<string, NamedNetwork[]>;
   /** `run.secrets` names them without a version. Its other names are those of existing secrets. */
   secrets: GivenSecret[];
+  /** For the services with labels for Traefik and no route, by the name of the record. */
+  traefik: ReadonlyMap<string, TraefikRoutes>;
 }
 
 interface Draft {
@@ -87,7 +91,7 @@ export function convertCompose(input: ComposeInput): Conversion {
   const builds = buildsOf(drafts.map(({ scope }) => scope));
   const services = drafts.map((draft) => {
     const { scope } = draft;
-    const hasCallers = draft.record.kind !== 'job' && draft.record.run?.network !== 'none' && !draft.record.run?.join?.network;
+    const hasCallers = takesCalls(draft.record);
     const record = hasCallers ? withUdpPorts(withPorts(draft.record, scope), scope) : draft.record;
     if (hasCallers && input.stack === undefined && !isCalled(record))
       report('note', scope.at, scope.service, 'no port is known, so nothing can call it; add it as expose, or convert with --stack');
@@ -104,8 +108,8 @@ export function convertCompose(input: ComposeInput): Conversion {
   const pullPolicies = new Map(drafts.map(({ record, scope }) => [record.name, pullPolicyOf(scope)]));
   const namedNetworks = new Map(drafts.map(({ record, scope }) => [record.name, namedNetworksOf(scope)]));
   const known = { project: own, pullPolicies, namedNetworks, inactive, relative, findings };
-  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], builds: [], secrets: [] };
-  return { ...known, services, builds, secrets: [...(project?.secrets.values() ?? [])] };
+  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], builds: [], secrets: [], traefik: new Map() };
+  return { ...known, services, builds, secrets: [...(project?.secrets.values() ?? [])], traefik: traefikRoutesOf(drafts) };
 }
 
 function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeof collectFindings>): Project | undefined {
@@ -255,6 +259,8 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
   const isStartFirst = update?.order === 'start-first' && (dataVolumes(others.run).length > 0 || others.run?.volume_paths !== undefined);
   if (isStartFirst)
     scope.report('ignored', scope.keys.get('deploy') ?? scope.at, 'deploy.update_config.order', 'only one instance can use a volume');
+  else if (update?.order === 'start-first' && machinePortsOf(others.run).length > 0)
+    scope.report('ignored', scope.keys.get('deploy') ?? scope.at, 'deploy.update_config.order', 'only one instance can publish a port');
   if ((replicas ?? 1) > 1 && hasCommonVolume(others.run))
     scope.report(
       'note',

@@ -15,6 +15,11 @@ function portsInRange(text: string): number[] {
   return Array.from({ length: Math.min(mostPorts + 1, last - first + 1) || 0 }, (_, at) => first + at);
 }
 
+/** Checks whether a service can have ports: it is no job, and has a network that is not that of another service. */
+export function takesCalls({ kind, run }: Service): boolean {
+  return kind !== 'job' && run?.network !== 'none' && !run?.join?.network;
+}
+
 /** Adds the ports of `ports`, `expose` and HTTP routes; the first is the main one. A route makes its port one for HTTP. */
 export function withPorts(record: Service, scope: Scope): Service {
   const tcp = publishedPorts(scope.keys).filter(({ protocol }) => protocol === 'tcp');

@@ -7,6 +7,7 @@ import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
+import { isTraefik } from '#plan/stacks/traefik.ts';
 import {
   type ComposeContainer,
   type DataQuery,
@@ -103,6 +104,19 @@ export class ForeignDataFinder {
     return mounts.some(({ use }) => use.project === name) || volumes.some(({ Labels }) => Labels?.[`${compose}.project`] === name);
   }
 
+  /** Returns the networks of the running Traefiks of other programs. Throws engine_*. */
+  async traefikNetworks(): Promise<string[]> {
+    const found = (await this.#containers(false)).filter(({ Command, Image, Labels, Mounts, Names }) =>
+      isTraefik({
+        image: Image,
+        names: [...Names, Labels?.[`${compose}.service`] ?? '', Labels?.['org.opencontainers.image.title'] ?? ''],
+        words: (Command ?? '').split(' '),
+        hasSocket: (Mounts ?? []).some(({ Source }) => Source?.endsWith('.sock')),
+      }),
+    );
+    return [...new Set(found.flatMap(({ NetworkSettings }) => Object.keys(NetworkSettings?.Networks ?? {})))];
+  }
+
   /** Throws as `refuseStart` does for each of these places, and engine_*. On `usedCopies`, the app has already run. */
   async refuseWriters(places: readonly DataPlace[], service: string, usedCopies: readonly string[]): Promise<void> {
     if (places.length === 0) return;
@@ -132,8 +146,12 @@ export class ForeignDataFinder {
 
   /** Lists the mounts of other programs' containers. `all`: also those of stopped ones. */
   async #mounts(all: boolean): Promise<ForeignMount[]> {
+    return (await this.#containers(all)).flatMap(mountsOf);
+  }
+
+  async #containers(all: boolean): Promise<Docker.ContainerInfo[]> {
     const listed = await this.#docker.listContainers({ all }).catch(failedTo('list the containers'));
-    return listed.filter(({ Labels }) => labelsOf(Labels).cluster !== this.#clusterId).flatMap(mountsOf);
+    return listed.filter(({ Labels }) => labelsOf(Labels).cluster !== this.#clusterId);
   }
 }
 

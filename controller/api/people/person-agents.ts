@@ -14,6 +14,7 @@ import {
   parseLogsPath,
   parseNetworkPath,
   parseProjectPath,
+  parseTraefikPath,
   parseVolumesPath,
   systemPath,
   usagePath,
@@ -45,7 +46,7 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   const measured = parseHistoryPath(path) ?? parseCallsPath(path);
   if (measured !== undefined) return { function: 'usage', service: measured };
   if (parseDataPath(path) || path === externalNetworksPath) return { function: 'data' };
-  const stack = parseProjectPath(path);
+  const stack = parseProjectPath(path) ?? parseTraefikPath(path);
   if (stack !== undefined) return { function: 'project', stack };
   const archive = parseArchivePath(path);
   if (archive) return { function: 'archives', volume: archive.volume };
@@ -108,6 +109,7 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
     findContainers: (...given) => agents.findContainers(...given),
     hasProject: (...given) => agents.hasProject(...given),
     externalNetworks: (...given) => agents.externalNetworks(...given),
+    traefikNetworks: (...given) => agents.traefikNetworks(...given),
     history: (...given) => agents.history(...given),
     calls: (...given) => agents.calls(...given),
     system: (...given) => agents.system(...given),

@@ -46,6 +46,8 @@ export interface Agents<Channel = unknown> {
   hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean>;
   /** Lists the networks of other programs. It needs the role `operator` for the cluster. */
   externalNetworks(nodeId: string, signal: AbortSignal): Promise<ExternalNetwork[]>;
+  /** Returns the networks of the running Traefiks of other programs. It needs the role `deployer` for the stack. */
+  traefikNetworks(nodeId: string, stack: string, signal: AbortSignal): Promise<string[]>;
   /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
   /** Checks whether a node has a pushed image. It then keeps it as if it was pushed now. */

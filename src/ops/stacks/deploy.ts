@@ -53,6 +53,7 @@ import { requestReturn } from './hand-back.ts';
 import { findOldProject, readLastTakeover, requestTakeover, withOldImages, withTakenImages } from './take-over.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
+import { warnOfUnreadLabels } from './traefik.ts';
 import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
 import { recordsIn, recordIn } from '#plan/core/entries.ts';
 
@@ -141,6 +142,8 @@ async function* planStack(context: StackContext, input: DeployInput): AsyncGener
   const kept = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...kept]))
     yield { type: 'warning', message };
+  const unlisted = services.filter(({ name }) => !converted.services.some((one) => one.name === name));
+  yield* warnOfUnreadLabels(context, stack, converted, [...others, ...(prune === true ? kept : unlisted)]);
   const { secrets, services: protectedServices } = await protectValues(context, stack, converted);
   const { apps, contents, jobs, policies, writeShared } = await planDatabases(context, protectedServices);
   const versions = contents.length === 0 ? [] : await withSecrets(context, (port) => port.versionsOf(contents));

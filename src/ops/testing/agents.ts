@@ -28,6 +28,7 @@ export interface MemoryNode {
   foreign?: ForeignData[];
   networks?: ExternalNetwork[];
   containers?: ComposeContainer[];
+  traefikNetworks?: string[];
   system?: OsFacts;
   paths?: (peers: readonly string[]) => PathFacts[];
   /** Ids of pushed images. */
@@ -102,6 +103,10 @@ export class MemoryAgents implements Agents<never> {
 
   async externalNetworks(nodeId: string): Promise<ExternalNetwork[]> {
     return this.#node(nodeId).networks ?? [];
+  }
+
+  async traefikNetworks(nodeId: string): Promise<string[]> {
+    return this.#node(nodeId).traefikNetworks ?? [];
   }
 
   async deleteVolume(nodeId: string, name: string): Promise<void> {

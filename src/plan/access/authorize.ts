@@ -31,7 +31,7 @@ const agentFunctions = {
   archives: 'deployer',
   /** To find the data of other programs, at any path that an operator can grant. */
   data: 'operator',
-  /** To learn whether Docker Compose has a project with the name of a stack. */
+  /** To learn whether Docker Compose has a project with the name of a stack, and on which networks a Traefik runs. */
   project: 'deployer',
   /** To send an image: a deployer chooses images anyway. */
   push: 'deployer',

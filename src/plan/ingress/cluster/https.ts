@@ -18,7 +18,7 @@ type Route = NonNullable<Service['routes']>[number];
 const privateDomains: ReadonlySet<string> = new Set('arpa corp example home internal invalid lan local onion test'.split(' '));
 
 /** Returns the default of `tls` for a host. A CA issues wildcard certificates only after a DNS challenge, and none for an address. */
-function defaultTls(host: string, acme: ClusterMeta['acme']): NonNullable<Route['tls']> {
+export function defaultTls(host: string, acme: ClusterMeta['acme']): NonNullable<Route['tls']> {
   const labels = host.split('.');
   const last = labels.at(-1) ?? '';
   if (host.startsWith('*') || isNumericHost(host) || last === 'localhost') return 'off';

@@ -1,0 +1,69 @@
+// Parses the rule of a Traefik router into host names and path prefixes.
+// Guarantees: a rule with any other condition has no result, because a route without that condition would publish more.
+
+/** What a request must match. */
+export interface Match {
+  host?: string;
+  path?: string;
+}
+
+/** As many routes as a service can have. */
+const mostMatches = 64;
+const mostTokens = 512;
+
+/** Returns the alternatives of a rule such as ``Host(`a`) && PathPrefix(`/b`)``; undefined unless each has a host name. */
+export function parseRule(rule: string): Match[] | undefined {
+  const tokens: string[] = rule.match(/`[^`]*`|"[^"]*"|&&|\|\||\w+|\S/g) ?? [];
+  const found = tokens.length > mostTokens ? undefined : alternatives(tokens);
+  return tokens.length === 0 && found?.every(({ host }) => host !== undefined) ? found : undefined;
+}
+
+/** Rewrites a rule of Traefik 1, such as `Host:a,b;PathPrefix:/c`, for `parseRule`. */
+export function modernRule(rule: string): string {
+  const matchers = rule.split(';').map((matcher) => {
+    const [name = '', values = ''] = matcher.split(/:(.*)/s);
+    return `${name}(${values.split(',').map((value) => `"${value.trim()}"`)})`;
+  });
+  return matchers.join('&&');
+}
+
+function take(tokens: string[], token: string): boolean {
+  return tokens[0] === token && tokens.shift() !== undefined;
+}
+
+function alternatives(tokens: string[]): Match[] | undefined {
+  const found: Match[] = [];
+  do {
+    const next = conjunction(tokens);
+    if (!next) return undefined;
+    found.push(...next);
+  } while (take(tokens, '||'));
+  return found;
+}
+
+function conjunction(tokens: string[]): Match[] | undefined {
+  let found: Match[] = [{}];
+  do {
+    const next = operand(tokens);
+    if (!next || found.length * next.length > mostMatches) return undefined;
+    if (found.some((one) => next.some((other) => Object.keys(other).some((field) => field in one)))) return undefined;
+    found = found.flatMap((one) => next.map((other) => ({ ...one, ...other })));
+  } while (take(tokens, '&&'));
+  return found;
+}
+
+function operand(tokens: string[]): Match[] | undefined {
+  if (take(tokens, '(')) {
+    const inner = alternatives(tokens);
+    return take(tokens, ')') ? inner : undefined;
+  }
+  const name = tokens.shift()?.toLowerCase();
+  if ((name !== 'host' && name !== 'pathprefix') || !take(tokens, '(')) return undefined;
+  const found: Match[] = [];
+  do {
+    const value = /^[`"](.+)[`"]$/.exec(tokens.shift() ?? '')?.[1];
+    if (value === undefined) return undefined;
+    found.push(name === 'host' ? { host: value.toLowerCase() } : { path: value });
+  } while (take(tokens, ','));
+  return take(tokens, ')') ? found : undefined;
+}

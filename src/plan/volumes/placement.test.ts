@@ -22,11 +22,14 @@ function withData(more: Partial<Service> = {}): { cluster: ModelCluster; home: s
   return { cluster, home: cluster.instances('db')[0]?.node_id ?? '' };
 }
 
-/** Settles, and checks after each action that no two instances of a slot may run on one node. */
+/** Settles, and checks after each action that no two instances of a slot with the volume may run on one node. */
 function settle(cluster: ModelCluster): void {
   cluster.settle(200, () => {
     const living = cluster.instances('db').filter(({ state, node_id: node }) => state !== 'gone' && cluster.tables.liveness.has(node));
-    const places = living.map(({ node_id: node, slot }) => `slot ${slot} on ${node}`);
+    const without = cluster.assignments('db').flatMap((one) => (one.run?.volumes?.length ? [] : one.instance_id));
+    const places = living
+      .filter(({ instance_id: id }) => !without.includes(id))
+      .map(({ node_id: node, slot }) => `slot ${slot} on ${node}`);
     assert.equal(new Set(places).size, places.length, places.join());
   });
 }

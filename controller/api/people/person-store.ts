@@ -164,6 +164,10 @@ class PersonStore implements StackView {
     return this.#root.owners.decide(this.#person, (facts) => stackScopeOf(this.#person, 'viewer', facts).networksSharedWith(service));
   }
 
+  traefikNetworks(): Promise<string[]> {
+    return this.#root.owners.decide(this.#person, (facts) => stackScopeOf(this.#person, 'viewer', facts).traefikNetworks());
+  }
+
   /** Checks whether no record below the prefix is hidden. Throws `store_denied` if all are, so that unknown is not taken for absent. */
   #readsAll(prefix: string): boolean {
     const { clusterId, owners } = this.#root;

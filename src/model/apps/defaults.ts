@@ -56,7 +56,8 @@ export function updateSettingsOf(service: PortsSpec & Pick<t.Service, 'update'>,
   const isExclusive = hasData || hasExternalAddress(service.run) || machinePortsOf(service.run).length > 0;
   const isOverruled = isExclusive && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
-  const isAlone = isExclusive || claimedPortsOf(service).length > 0 || service.run?.join?.network === true || service.run?.unit !== undefined;
+  const isAlone =
+    isExclusive || claimedPortsOf(service).length > 0 || service.run?.join?.network === true || service.run?.unit !== undefined;
   const byDefault = isAlone || maxSurge === 0 ? 'stop-first' : 'start-first';
   const order = isOverruled ? 'stop-first' : (update.order ?? byDefault);
   const maxUnavailable = update.max_unavailable ?? (order === 'stop-first' ? 1 : 0);

@@ -21,6 +21,8 @@ export interface StackView {
   checkWrites(writes: readonly { key: string; value: string }[]): Promise<void>;
   /** Returns the networks that a service shares with the person's stacks, even if the store hides the service. */
   networksSharedWith(service: string): Promise<string[]>;
+  /** Returns the networks from which a Traefik reaches the person's stacks, even if the store hides its service. */
+  traefikNetworks(): Promise<string[]>;
 }
 
 /** One person's access to one cluster. Every operation throws the `store_*` errors of its store. */

@@ -63,8 +63,12 @@ const translations: [labels: string[], keys: string, routes: string, ...more: Re
   ],
   [
     [
-      ...[host, port, 'http.routers.web.middlewares=lan@docker, auth, sso@file'],
-      ...[rule('Host(`shop.example.org`)', 'plain'), 'http.routers.plain.middlewares=tls', 'http.routers.plain.service=noop@internal'],
+      host,
+      port,
+      'http.routers.web.middlewares=lan@docker, auth, sso@file',
+      rule('Host(`shop.example.org`)', 'plain'),
+      'http.routers.plain.middlewares=tls',
+      'http.routers.plain.service=noop@internal',
       ...['tls.redirectscheme.scheme=https', 'lan.ipallowlist.sourcerange=10.0.0.0/8, ::1', 'auth.basicauth.users=a:b'].map(
         (one) => `http.middlewares.${one}`,
       ),

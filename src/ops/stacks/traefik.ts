@@ -19,7 +19,7 @@ export async function* warnOfUnreadLabels(
 ): AsyncGenerator<MessageEvent> {
   if (traefik.size === 0) return;
   const all = [...services, ...others];
-  const inCluster = traefikNetworksOf(all);
+  const inCluster = [...traefikNetworksOf(all), ...((await context.stackView?.traefikNetworks()) ?? [])];
   const unread = services.filter((one) => traefik.has(one.name) && !mayReach(inCluster, false, one, all));
   if (unread.length === 0) return;
   const { isPartial, networks } = await askNodes(context, stack);

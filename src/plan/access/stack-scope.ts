@@ -3,6 +3,7 @@
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
 import { allowedStacksOf, databasesOn, policyIdOf } from '#plan/databases/records.ts';
+import { hostNetwork, traefikNetworksOf } from '#plan/stacks/traefik.ts';
 import { type Claim, claimsOf, includesClaim, isRival, stackInName, volumeClaim } from './claims.ts';
 import type { Owners } from './owners.ts';
 
@@ -42,6 +43,13 @@ export class StackScope {
   networksSharedWith(name: string): string[] {
     const service = this.#owners.services.get(name);
     return (service ? joinedNetworksOf(service) : []).filter((value) => this.holds({ type: 'network', value }));
+  }
+
+  /** Returns the networks from which a Traefik of any stack reaches these stacks. */
+  traefikNetworks(): string[] {
+    return traefikNetworksOf([...this.#owners.services.values()]).filter(
+      (value) => value === hostNetwork || this.hasStack(stackInName(value)) || this.holds({ type: 'network', value }),
+    );
   }
 
   /** Returns why these stacks may not have the service; undefined if they may. `before`: as it is stored. */

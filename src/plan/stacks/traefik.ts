@@ -16,7 +16,7 @@ interface Program {
 }
 
 /** Docker's name for the host network, from which a Traefik reaches every container. */
-const hostNetwork = 'host';
+export const hostNetwork = 'host';
 
 /** Checks whether a container is a Traefik. Images such as `traefik/whoami` and `traefik-forward-auth` are none. */
 export function isTraefik({ hasSocket, image, names, words }: Program): boolean {

@@ -19,7 +19,7 @@ import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type AgentServer, openChannel, readItems, readUsage, readLines, readVolumes } from '#api/agent-client.ts';
-import { type LogItem, usagePath, dataPath, projectPath, volumePath, volumesPath } from '#api/agent-protocol.ts';
+import { type LogItem, usagePath, dataPath, projectPath, traefikPath, volumePath, volumesPath } from '#api/agent-protocol.ts';
 import { sendArchive } from '#api/archive-client.ts';
 import { pushPath } from '#api/image-protocol.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
@@ -93,6 +93,7 @@ const images = new PushedImages({
   },
   store: {
     listPushed: async () => pushes.loaded,
+    adopt: async () => undefined,
     load: async (id, archive) => {
       for await (const _ of archive('tag'));
       pushes.loaded.push(id);
@@ -312,8 +313,8 @@ test('a client searches for data and projects only if the policy of the node all
     for await (const lines of readLines({ server, own: await listed(), path, signal })) found.push(...lines);
     return found;
   };
-  const paths = [dataPath({ sources: ['/srv/a b?'], projects: ['shop'], directory: '/' }), projectPath('shop')];
-  assert.deepEqual(await Promise.all(paths.map(ask)), [[{ found: [] }], [{ found: false }]]);
+  const paths = [dataPath({ sources: ['/srv/a b?'], projects: ['shop'], directory: '/' }), projectPath('shop'), traefikPath('shop')];
+  assert.deepEqual(await Promise.all(paths.map(ask)), [[{ found: [] }], [{ found: false }], [{ found: [] }]]);
   t.after(() => delete policy.volumes);
   policy.volumes = false;
   for (const path of paths) await assert.rejects(ask(path), refused('policy_refused', /policy\.volumes/));

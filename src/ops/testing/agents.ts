@@ -13,7 +13,7 @@ import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import { type History, usageByService } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
-import type { DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
+import type { ComposeContainer, DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { putAs } from './context.ts';
 
@@ -27,6 +27,8 @@ export interface MemoryNode {
   volumes?: NodeVolume[];
   foreign?: ForeignData[];
   networks?: ExternalNetwork[];
+  containers?: ComposeContainer[];
+  traefikNetworks?: string[];
   system?: OsFacts;
   paths?: (peers: readonly string[]) => PathFacts[];
   /** Ids of pushed images. */
@@ -91,12 +93,20 @@ export class MemoryAgents implements Agents<never> {
     return foreign.filter(({ source, uses }) => sources.includes(source) || uses.some(({ project }) => projects.includes(project)));
   }
 
+  async findContainers(nodeId: string, { projects }: Omit<DataQuery, 'sources'>): Promise<ComposeContainer[]> {
+    return (this.#node(nodeId).containers ?? []).filter((one) => one.is_here || projects.includes(one.project));
+  }
+
   async hasProject(nodeId: string, stack: string): Promise<boolean> {
     return (await this.findData(nodeId, { projects: [stack], sources: [], directory: '/' })).length > 0;
   }
 
   async externalNetworks(nodeId: string): Promise<ExternalNetwork[]> {
     return this.#node(nodeId).networks ?? [];
+  }
+
+  async traefikNetworks(nodeId: string): Promise<string[]> {
+    return this.#node(nodeId).traefikNetworks ?? [];
   }
 
   async deleteVolume(nodeId: string, name: string): Promise<void> {

@@ -1,8 +1,12 @@
 // Decides that no app starts on data to which a container outside of the cluster writes, and checks what agents report of such data. Pure.
 import { PhotonError } from '#model/core/errors.ts';
 import { isMachineFile } from '#model/volumes/mounts.ts';
+import type { OldContainer } from '#model/stacks/takeover.ts';
 import { isObject } from '#model/core/json.ts';
+import { isNamedAfter } from '#model/stacks/names.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { imageReference } from '#model/apps/startable.ts';
+import { isImageId } from '#plan/images/reference.ts';
 
 /** Asks for volumes and paths, and for all that the containers of a project of Docker Compose mount. */
 export interface DataQuery {
@@ -10,6 +14,24 @@ export interface DataQuery {
   projects: string[];
   /** Also selects the projects that were started in this directory. */
   directory: string;
+  /** Asks for the containers of these projects instead. */
+  containers?: true;
+}
+
+/** A container of a service of Docker Compose, running or not. */
+export interface ComposeContainer extends Pick<OldContainer, 'id' | 'is_running' | 'name' | 'restart'> {
+  project: string;
+  /** As the compose files name it. */
+  service: string;
+  /** Its project was started in the directory of the query. */
+  is_here: boolean;
+  /** As the compose files named it. */
+  image: string;
+  image_id: string;
+  /** Of its image, as `NAME@sha256:…`. */
+  digests: string[];
+  /** Its writable volumes and bind mounts, without system paths. */
+  written: { source: string; target: string }[];
 }
 
 /** A path that exists, or a volume that the cluster did not create. */
@@ -42,7 +64,11 @@ export function isSystemPath(source: string): boolean {
  * no database. A file server must not keep the app down then, so only the app's predecessor of Docker Compose counts.
  */
 export function refuseStart(service: string, { source, uses, writers }: Omit<ForeignData, 'is_empty'>, mayShare: boolean): void {
-  const predecessors = uses.filter((use) => `-${service}`.endsWith(`-${use.service.toLowerCase().replaceAll(/[_.]+/g, '-')}`));
+  const stacks = [...service.matchAll(/-/g)].map(({ index }) => service.slice(0, index));
+  const predecessors = uses.filter(({ service: name }) => {
+    const isShortened = stacks.some((stack) => isNamedAfter(service, stack, name));
+    return isShortened || `-${service}`.endsWith(`-${name.toLowerCase().replaceAll(/[_.]+/g, '-')}`);
+  });
   const blocking = writers.filter((one) => !mayShare || predecessors.some(({ container }) => container === one));
   const problem = `the container ${blocking.join(', ')}, which is not of the cluster, writes to ${source}`;
   if (blocking.length > 0) throw new PhotonError('process_failed', problem, { next: howToStop(blocking) });
@@ -70,4 +96,13 @@ export function isForeignData(value: unknown): value is ForeignData {
     isObject(use) && [use['container'], use['project'], use['service']].every(isName) && isPath(use['target']);
   const { is_empty: isEmpty, source, uses, writers } = isObject(value) ? value : {};
   return isSource(source) && typeof isEmpty === 'boolean' && isListOf(isName, writers) && isListOf(isUse, uses);
+}
+
+/** Checks an answer. Its other fields are checked as part of a record. */
+export function isComposeContainer(value: unknown): value is ComposeContainer {
+  const isImage = (one: unknown): boolean => typeof one === 'string' && imageReference.test(one);
+  const isMount = (one: unknown): boolean => isObject(one) && isSource(one['source']) && isPath(one['target']);
+  const { digests, image, image_id: id, name, project, service, written } = isObject(value) ? value : {};
+  const hasImage = isImage(image) && typeof id === 'string' && isImageId(id) && isListOf(isImage, digests);
+  return [name, project, service].every(isName) && hasImage && isListOf(isMount, written);
 }

@@ -16,11 +16,13 @@ import { isOneOff } from '#plan/jobs/one-off.ts';
 import { explainMove, failedMoves } from '#plan/volumes/move-record.ts';
 import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
+import { leftNodesOf } from '#plan/core/cluster/status.ts';
 import { reasonIn } from '#plan/core/explained-reason.ts';
 import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './problem.ts';
 import { changeFailure } from '#plan/databases/change.ts';
+import { takeoverFailure } from '#plan/stacks/takeover-steps.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
 
 /**
@@ -64,7 +66,9 @@ export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
 /** What a normal rollout waits for. */
 const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>(['waiting_for_dependency', 'waiting_for_drain', 'ungranted_writer']);
 
-/** Finds the conditions of services, what blocks them, and failed rollouts. */
+const leftShownMs = 86_400_000;
+
+/** Finds the conditions of services, what blocks them, failed rollouts, and bound slots that have recently moved. */
 export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
   const ofCondition = conditionReader(facts);
   return [...byId(facts.all, 'service-status')].flatMap(([service, status]) => {
@@ -72,6 +76,9 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
     const { blocked, conditions, rollout } = status;
     const [subject, about] = [`service/${service}`, { service, edit: editCommand('service', service) }];
     const found = conditions.flatMap((one) => ofCondition(subject, one, about));
+    for (const one of leftNodesOf(status))
+      if (facts.nowMs - (parseTimestamp(one.since) ?? 0) < leftShownMs)
+        found.push(clusterProblemOf(`${subject} slot ${one.slot}`, one, about));
     for (const one of blocked)
       if (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason))
         found.push(clusterProblemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));
@@ -138,6 +145,15 @@ export function databaseProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
   return validRecordsOf(all, 'database-change').flatMap((change) => {
     const failure = changeFailure(change, nowMs);
     return failure ? clusterProblemOf(`service/${change.service}`, { ...failure, since: change.since }) : [];
+  });
+}
+
+/** Finds the takeovers and hand-backs that have failed. Their command may have been interrupted. */
+export function takeoverProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
+  return validRecordsOf(all, 'takeover').flatMap((takeover) => {
+    const { since, stack } = takeover;
+    const failure = takeoverFailure(takeover, nowMs);
+    return failure ? { ...clusterProblemOf(`takeover/${stack}`, { ...failure, since }), stack } : [];
   });
 }
 

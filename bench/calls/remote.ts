@@ -1,9 +1,9 @@
-// Calls by name from one booted machine to another: through the sidecars with mTLS, through two HAProxys with mTLS, and over Swarm's overlay
-// network, which is not encrypted. All share the two machines.
+// Calls by name from one booted machine to another: routed over WireGuard, through the sidecars with mTLS, through two HAProxys with mTLS,
+// and over Swarm's overlay network, which is not encrypted. The first has a cluster of its own, so that the others pass no tunnel.
 import { readFileSync, rmSync } from 'node:fs';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { installCluster } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { createIdentities } from '#bench/mesh/identities.ts';
 import { haproxyConfig } from '#bench/mesh/peers.ts';
@@ -17,6 +17,7 @@ import {
   image,
   pgbenchLoad,
   prepare,
+  type ProgramName,
   programNames,
   programs,
   ratesOf,
@@ -26,29 +27,46 @@ import {
 
 const loads = [redisLoad(50, 20_000), redisLoad(1, 4000), pgbenchLoad];
 const haproxy = '/usr/sbin/haproxy';
+const placed = (name: ProgramName) => ({ placement: { constraints: [`side==${name === 'client' ? 'near' : 'far'}`] } });
 
 export async function remoteCalls(): Promise<Figure[]> {
-  const cluster = await installCluster({ name: 'bench-remote-calls', machines: [{ labels: 'side=near' }, { labels: 'side=far' }] });
+  const clusters: InstalledCluster[] = [];
+  const install = async (name: string, flags = ''): Promise<InstalledCluster> => {
+    const cluster = await installCluster({ name, flags, machines: [{ labels: 'side=near' }, { labels: 'side=far' }] });
+    clusters.push(cluster);
+    return cluster;
+  };
   try {
-    const [near, far] = [cluster.first, cluster.machine(2)];
-    await addImage(cluster.machines, haproxy);
-    const ours = await startServices(cluster, (name) => ({
-      mtls_required: true,
-      placement: { constraints: [`side==${name === 'client' ? 'near' : 'far'}`] },
-    }));
+    const [plain, routed] = [await install('bench-remote-calls'), await install('bench-routed-calls', '--network wireguard')];
+    const [near, far] = [plain.first, plain.machine(2)];
+    await addImage([...plain.machines, ...routed.machines], haproxy);
+    const kernel = await startServices(routed, placed);
+    const sidecars = await startServices(plain, (name) => ({ ...placed(name), mtls_required: true }));
     const lack = swarmLack();
-    const clients = [ours, await startHaproxys(near, far), ...(lack ? [] : [await startSwarm(near, far)])];
+    const clients = [kernel, sidecars, await startHaproxys(near, far), ...(lack ? [] : [await startSwarm(near, far)])];
     await onAll(clients, prepare);
+    const [wireguard, swarm] = [await wireguardOf(kernel), lack ?? "Swarm's overlay (dnsrr)"];
     const figures: Figure[] = [];
     for (const load of loads) {
-      const [value = NaN, ...others] = await ratesOf(load, clients);
-      for (const [at, peer] of ['two HAProxys', lack ?? "Swarm's overlay (dnsrr)"].entries())
-        figures.push({ name: load.name, value, unit: '/s', peer, peerValue: others[at] ?? NaN, compared: 'ratio' });
+      const [ofKernel = NaN, ofSidecars = NaN, ofHaproxys = NaN, ofSwarm = NaN] = await ratesOf(load, clients);
+      const add = (path: string, value: number, peer: string, peerValue: number): number =>
+        figures.push({ name: `${load.name}, ${path}`, value, unit: '/s', peer, peerValue, compared: 'ratio' });
+      add(wireguard, ofKernel, 'the sidecars', ofSidecars);
+      add(wireguard, ofKernel, swarm, ofSwarm);
+      add('sidecars', ofSidecars, 'two HAProxys', ofHaproxys);
+      add('sidecars', ofSidecars, swarm, ofSwarm);
     }
     return figures;
   } finally {
-    await cluster.stop();
+    for (const cluster of clusters) await cluster.stop();
   }
+}
+
+/** Waits until the client's calls pass no sidecar, and returns the name of the WireGuard that carries them. */
+async function wireguardOf({ container, machine }: Client): Promise<string> {
+  const isSeen = 'echo CLIENT INFO | nc cache 6379 | grep -F " addr=$(hostname -i):"';
+  await waitFor('Redis to see the address of its client', () => machine.must(`docker exec ${container} sh -c '${isSeen}'`));
+  return /\bwireguard\b/.test(await machine.must('ip -details link show photoncloud0')) ? "the kernel's WireGuard" : 'wireguard-go';
 }
 
 /** Like the sidecars, the proxies are on the network of their machines, and the apps on a bridge. */

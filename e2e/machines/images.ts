@@ -1,11 +1,16 @@
 // Puts images into the Docker of booted machines, which reach no registry.
 // For a variant, build on the machine: machine.must('docker build -t localhost/mine:1 -', { input: `FROM ${busyboxImage}\n…` }).
 import { dockerClient } from '#agent/drivers/docker/client.ts';
+import { execFile } from 'node:child_process';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Readable } from 'node:stream';
+import { promisify } from 'node:util';
 import { quote } from '#install/ssh/shell.ts';
 import { type DatabaseName, databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
 import { ensureDocker } from '#e2e/harness/dockerd.ts';
+import { ownDirectory } from '#e2e/harness/owned.ts';
 import { type Machine, onAll } from './machine.ts';
 import type { Shell } from './shell.ts';
 
@@ -22,6 +27,17 @@ export async function importBusybox(machine: Shell, engine: 'docker' | 'podman')
     cp /bin/busybox bin/; chroot . /bin/busybox --install -s /bin
     tar -c . | ${engine} import --change 'CMD trap exit TERM; httpd -f -p 8080 -h /www & wait' - ${busyboxImage}
     rm -r "$root"`);
+}
+
+/** Compiles a file of C to a static program, which runs in any image. */
+export async function compile(source: string): Promise<Buffer> {
+  const dir = await ownDirectory('run');
+  try {
+    await promisify(execFile)('musl-gcc', ['-static', '-o', join(dir, 'program'), source]);
+    return await readFile(join(dir, 'program'));
+  } finally {
+    await rm(dir, { recursive: true });
+  }
 }
 
 export const machineProgramsImage = 'localhost/machine-programs:1';

@@ -55,6 +55,7 @@ after(() => cluster?.stop());
 const idsOf = (service: string): string => `$(docker ps -q --filter label=photoncloud.service=${service})`;
 const addressesOf = async (service: string): Promise<string[]> =>
   (await machine.must(`docker inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' ${idsOf(service)}`)).trim().split('\n');
+const addressOf = async (service: string): Promise<string> => (await addressesOf(service))[0] ?? '';
 const inside = async (service: string, line: string): Promise<string> =>
   (await machine.run(`docker exec ${idsOf(service)} sh -c ${quote(line)}`)).stdout.trim();
 const greeting = (service: string, host: string, port: number): Promise<string> => inside(service, `nc -w 3 ${host} ${port} </dev/null`);
@@ -111,13 +112,32 @@ test('TCP needs no sidecar: any port leads to the main one, in a stack to itself
     for (const host of [db, mq]) assert.equal(await inside('front', `timeout 2 wget -qO- http://${host}:8080/healthz`), '');
   }));
 
-test('HTTP passes the sidecars; a caller without a policy reaches nothing, and no caller the address of a container', async () => {
-  for (const host of ['db', 'shop-mq']) {
+test('HTTP passes the sidecars; a caller without a policy reaches neither a name nor an address', async () => {
+  const addresses = [await addressOf('db'), await addressOf('shop-mq')];
+  for (const host of ['db', 'shop-mq', ...addresses]) {
     assert.equal(await inside('front', `wget -qO- http://${host}:8080/healthz`), 'ok');
     assert.equal(await greeting('stranger', host, 5000), '');
   }
-  const [address = ''] = await addressesOf('shop-mq');
-  assert.equal(await greeting('front', address, 5000), '');
+  for (const host of addresses) assert.match(await inside('stranger', `nc -w 60 ${host} 5000 2>&1 </dev/null`), /refused/);
+});
+
+test("an allowed caller reaches a container's address at every port but those for HTTP, and is seen with its own address", async () => {
+  const [front, db, mq] = [await addressOf('front'), await addressOf('db'), await addressOf('shop-mq')];
+  await withoutSidecar(async () => {
+    for (const host of [db, mq]) {
+      assert.match(await greeting('front', host, 5002), /^5002 /);
+      assert.match(await inside('front', `ping -c 1 ${host}`), /1 packets received/);
+      assert.equal(await inside('front', `timeout 2 wget -qO- http://${host}:8080/healthz`), '');
+    }
+  });
+  for (const [host, port] of [
+    [mq, 5001],
+    ['shop-mq', 5002],
+  ] as const) {
+    const connection = await open(host, port);
+    assert.match(await inside('shop-mq', 'netstat -tn'), new RegExp(`:${port} +\\S*${front}:\\d+ +ESTABLISHED`));
+    await connection.close();
+  }
 });
 
 test('mesh connections and policy explain show a local call, and it survives new rules and a restart of the agent', async () => {
@@ -142,7 +162,7 @@ test('without a controller, a policy that denies ends an idle connection and ref
   const appliedAt = performance.now();
   await denied.ended;
   t.diagnostic(`the connection ended ${Math.round(performance.now() - appliedAt)} ms after apply`);
-  assert.equal(await greeting('front', 'db', 5000), '');
+  for (const host of ['db', await addressOf('db')]) assert.equal(await greeting('front', host, 5000), '');
   await other.echoes('still');
   await other.close();
   await cluster.admin.apply([policy('db')]);
@@ -238,6 +258,7 @@ test('a strict policy, and mtls_required, end local calls; new ones use mTLS', a
     assert.ok(await isLocal(service));
     await cluster.admin.apply([change]);
     await local.ended;
+    assert.equal(await greeting('front', await addressOf(service), 5000), '');
     const proxied = await open(service, 5000);
     assert.ok(!(await isLocal(service)));
     assert.match(await ctl('mesh', 'connections', service), /mtls/);
@@ -288,6 +309,7 @@ test('policy suggest has a short local call, also after new rules; a node can as
   const local = await open('shop-mq', 5000);
   await cluster.configureAgent(machine, { policy: { local_calls: false } });
   await local.ended;
+  assert.equal(await greeting('front', await addressOf('shop-mq'), 5000), '');
   await open('shop-mq', 5000);
   assert.ok(!(await isLocal('shop-mq')));
 });

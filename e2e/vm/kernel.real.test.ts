@@ -108,6 +108,35 @@ test("two nodes call each other over the kernel's WireGuard, although AppArmor k
   assert.match(await two.must('ss -Htn state established "( sport >= 20000 and sport <= 29999 )"'), /10\.212\.0\.2\S* +\S*10\.212\.0\.1/);
 });
 
+test("the kernel's WireGuard carries a call to a container's address with the caller's, and no address of another node", async () => {
+  const addressOf = async (machine: Shell, service: string): Promise<string> => (await inside(machine, service, 'hostname -i')).trim();
+  const [front, back] = [await addressOf(one, 'front'), await addressOf(two, 'back')];
+  const serve = (port: number, line: string): string => `nc -ll -p ${port} -e ${line} </dev/null >/dev/null 2>&1 &`;
+  await inside(two, 'back', `${serve(5000, 'netstat -tn')} ${serve(5001, 'head -c 1000000 /dev/zero')}`);
+  const read = (port: number): string => `nc -w 60 ${back} ${port} </dev/null`;
+  await one.waitFor('the call', async () => (await inside(one, 'front', read(5000))).includes(`${front}:`));
+  assert.equal(await inside(one, 'front', `${read(5001)} | wc -c`), '1000000\n');
+  assert.equal(await inside(one, 'db', `${read(5000)} || echo failed`), 'failed\n');
+
+  // The counters precede all rules, so only WireGuard can have dropped the forged packet.
+  const count = (machine: Shell, hook: string): Promise<string> =>
+    machine.must(`nft 'table ip counted { chain pings { type filter hook ${hook};
+      ip saddr ${back} icmp type echo-request counter; ip saddr ${front} icmp type echo-request counter; }; }'`);
+  const counted = async (machine: Shell) =>
+    (await machine.must('nft list table ip counted; nft delete table ip counted')).match(/packets \d+/g);
+  await two.must(`systemctl stop photoncloud-agent; nft list tables | grep photoncloud | while read -r table; do nft delete $table; done`);
+  try {
+    await Promise.all([count(one, 'prerouting priority -500'), count(two, 'postrouting priority 500')]);
+    await two.must(`for source in ${front} ${back}; do
+      ip address add $source/32 dev lo; ping -c 1 -W 5 -I $source 10.212.0.1 || true; ip address delete $source/32 dev lo; done`);
+    assert.deepEqual(await counted(two), ['packets 1', 'packets 1']);
+    assert.deepEqual(await counted(one), ['packets 1', 'packets 0']);
+  } finally {
+    await two.must('systemctl start photoncloud-agent');
+  }
+  await one.waitFor('the call', async () => (await inside(one, 'front', read(5000))).includes(`${front}:`));
+});
+
 test("the kernel forwards an allowed call, and refuses a container's address to other containers and users", async () => {
   const addressOf = async (service: string): Promise<string> => (await inside(one, service, 'hostname -i')).trim();
   const [front, db] = [await addressOf('front'), await addressOf('db')];

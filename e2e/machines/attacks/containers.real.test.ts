@@ -1,15 +1,11 @@
 // What Docker's default capabilities give to a deployer's container, and what the machine's network and processes give to a granted one.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
-import { promisify } from 'node:util';
 import type { Output } from '#e2e/harness/cluster.ts';
-import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
-import { busyboxImage } from '#e2e/machines/images.ts';
+import { busyboxImage, compile } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { call, instances, type Manifest, readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
@@ -43,12 +39,8 @@ before(async () => {
   });
   machine = cluster.first;
   deployer = await cluster.addPerson('deployer');
-  const dir = await ownDirectory('run');
-  for (const name of ['frames', 'lease']) {
-    await promisify(execFile)('musl-gcc', ['-static', '-o', join(dir, name), join(import.meta.dirname, `${name}.c`)]);
-    await machine.write(`/root/image/bin/${name}`, await readFile(join(dir, name)), 0o755);
-  }
-  await rm(dir, { recursive: true });
+  for (const name of ['frames', 'lease'])
+    await machine.write(`/root/image/bin/${name}`, await compile(join(import.meta.dirname, `${name}.c`)), 0o755);
   await machine.write('/root/image/www/cgi-bin/caller', caller, 0o755);
   await machine.write('/root/image/Dockerfile', `FROM ${busyboxImage}\nCOPY . /\n`);
   await machine.must(`docker build -t ${image} /root/image`);

@@ -1,6 +1,5 @@
 // The files in cases/ run under Docker Compose and as a stack. What their containers report differs only as docs/compose.md says.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -8,9 +7,9 @@ import { parse } from 'yaml';
 import { knownKeys } from '#compose/service-keys.ts';
 import { unsupported } from '#compose/unsupported.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { createScratch, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
-import { busyboxImage } from '#e2e/machines/images.ts';
+import { addProgramsImage, busyboxImage, compile, machineProgramsImage } from '#e2e/machines/images.ts';
 import { hasControllers } from '#e2e/machines/systems.ts';
 
 /** By the first column of the table in docs/compose.md: the facts that differ, as `SERVICE: FACT`. */
@@ -21,6 +20,9 @@ const differences: Readonly<Record<string, RegExp>> = {
   '`/tmp`': /^hardened: mount \/tmp$/,
   '`post_start`': /^prepared: file of a hook$/,
   swap: /^deployed: swap$/,
+  'the address of a name': /: address of (server|resolver)$/,
+  '`ipv4_address`': /^(resolver|fixed): fixed address on the interface$/,
+  "Docker's API": /^watcher: (names|networks|project) of \w+$/,
   '`secrets` and `configs` without a `file`': /^variables: mount \/(text|variable|run\/secrets\/\w+)$/,
 };
 const secretMount = /: mount \S*\/secrets\/\w+$/;
@@ -67,16 +69,17 @@ const servicesOf = (project: string): Record<string, object> =>
 before(async () => {
   cluster = await installCluster({ name: 'differential', machines: [{}, { joins: false }] });
   const { first } = cluster;
-  const scratch = await createScratch('differential');
-  execFileSync('musl-gcc', ['-static', '-o', join(scratch.dir, 'udp-echo'), here('udp-echo.c')]);
-  const programs = { probe: here('probe.sh'), call: here('call.sh'), 'udp-echo': join(scratch.dir, 'udp-echo') };
-  for (const [name, path] of Object.entries(programs)) await first.write(`/srv/probe/${name}`, readFileSync(path), 0o755);
-  await scratch.close();
+  for (const name of ['probe', 'call', 'addresses']) await first.write(`/srv/probe/${name}`, readFileSync(here(`${name}.sh`)), 0o755);
+  for (const name of ['udp-echo', 'peer']) await first.write(`/srv/probe/${name}`, await compile(here(`${name}.c`)), 0o755);
   await first.write('/usr/local/bin/docker-compose', readFileSync(condaProgram('docker-compose')), 0o755);
   await first.must('docker build -t localhost/probe:1 -f - /srv/probe', {
-    input: `FROM ${busyboxImage}\nCOPY probe call udp-echo /bin/\nENV PORT=3000\nENTRYPOINT ["/bin/probe"]\nCMD ["default"]\n`,
+    input: `FROM ${busyboxImage}\nCOPY . /bin/\nENV PORT=3000\nENTRYPOINT ["/bin/probe"]\nCMD ["default"]\n`,
   });
   await first.must('docker build -t localhost/probe-with-volume:1 -', { input: 'FROM localhost/probe:1\nVOLUME /var/lib/db/data\n' });
+  await addProgramsImage(first, ['/usr/bin/docker']);
+  await first.must('docker build -t localhost/probe-with-docker:1 -', {
+    input: `FROM localhost/probe:1\nCOPY --from=${machineProgramsImage} / /\n`,
+  });
 });
 
 after(() => cluster?.stop());
@@ -188,6 +191,28 @@ test('secrets and variables have the same bytes, owner and mode, and no file of 
   assert.notEqual(await filesWith('compose.env.secrets-variables'), '');
   assert.equal(await filesWith(password), '');
   assert.deepEqual(JSON.parse((await cluster.admin.ctl(['secret', 'list', '--stack', 'secrets', '-o', 'json'])).stdout), []);
+});
+
+test("both ends of a call see the same addresses, also fixed ones, and Docker's API shows addresses that answer", async () => {
+  const facts = await compare('addresses', async (runner) => {
+    await inProject(runner, 'addresses', runner.up('addresses'));
+    await factsOf(runner, 'addresses', report);
+    const own = await factsOf(runner, 'addresses', 'echo address=$(docker exec $id hostname -i); echo end=');
+    // The addresses themselves differ, so the containers print the names of the services instead.
+    const known = Object.keys(servicesOf('addresses')).map((service) => `${service}=${own.get(`${service}: address`)}`);
+    return factsOf(runner, 'addresses', `docker exec $id addresses ${known.join(' ')}; echo end=`);
+  });
+  const expected = {
+    'caller: tcp to the address of server': 'caller',
+    'caller: udp to server': 'caller',
+    'caller: ping to the address of server': 'answers',
+    'caller: tcp to the address of apart': 'fails',
+    'fixed: tcp to 172.23.0.8': '172.23.0.9',
+    'fixed: address of outside.example': '192.0.2.53',
+    'watcher: call of server': 'watcher',
+    'watcher: own role': 'watcher',
+  };
+  assert.deepEqual(Object.fromEntries(Object.keys(expected).map((name) => [name, facts.get(name)])), expected);
 });
 
 test('the same names and ports answer', async () => {

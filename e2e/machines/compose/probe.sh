@@ -49,6 +49,7 @@ done
 
 for port in $TCP; do nc -ll -p "$port" -e echo "tcp $port" & done
 for port in $UDP; do udp-echo "$port" & done
+for port in $PEER; do peer "$port"; done
 for signal in TERM INT QUIT HUP USR1 WINCH; do
   trap "for directory in \$KEEP; do echo $signal >\$directory/signal; done; exit 0" $signal
 done

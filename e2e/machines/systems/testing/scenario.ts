@@ -94,6 +94,13 @@ export function scenarioOn(system: SystemName): void {
     await ctl('doctor');
   });
 
+  test("a container calls another one's address, which sees the caller's", async () => {
+    const [web, db] = [(await exec('web', 'hostname -i')).trim(), (await exec('db', 'hostname -i')).trim()];
+    await exec('db', 'nc -ll -p 5000 -e netstat -tn </dev/null >/dev/null 2>&1 &');
+    for (const host of [db, 'db'])
+      await waitFor(`the call to ${host}`, async () => (await exec('web', `nc -w 5 ${host} 5000 </dev/null`)).includes(`${web}:`));
+  });
+
   test('node add joins a machine, and an update replaces the app', async () => {
     assert.match(await ctl('node', 'add', `root@${two.ip}`), /node\/two is active/);
     await deploy(2);

@@ -32,7 +32,7 @@ interface Watch {
   services: Map<string, CalledService>;
 }
 
-/** Stands for all services. */
+/** The key of the watch for all services. */
 const all = '';
 
 export class LocalTargets implements Part {

@@ -104,7 +104,7 @@ export interface Redirect {
   callers: readonly string[];
   /** `to`: the virtual address by which the sidecar knows the service and the port. */
   ports: readonly Omit<ExtraPort, 'address'>[];
-  /** A virtual address at which the machine refuses all other ports. Without it, those calls go on unchanged. */
+  /** A virtual address at which the machine refuses all other ports. Without it, those calls continue unchanged. */
   refusedAt?: string;
 }
 

@@ -109,7 +109,7 @@ export interface CalledInstance {
   id: string;
   node: string;
   /** `lost`: its node is, so that only a sidecar should try it. */
-  standing: 'ready' | 'unready' | 'lost' | 'leaving';
+  phase: 'ready' | 'unready' | 'lost' | 'leaving';
   /** Of its container on another node, if that node routes calls to it. */
   address?: string;
   /** With `address`, unless only sidecars may call it. */

@@ -58,8 +58,8 @@ export function containersElsewhere({ local, ranges }: PacketFilterSnapshot, ser
  */
 export function namedContainers(snapshot: NodeSnapshot, packetFilter: PacketFilterSnapshot, service: string, here: ServiceHere) {
   const { hasUnreadable, instances = [], prefersNear } = packetFilter.local?.services.get(service) ?? {};
-  const staying = instances.filter(({ standing }) => standing !== 'leaving');
-  const ready = staying.filter(({ standing }) => standing === 'ready');
+  const staying = instances.filter(({ phase }) => phase !== 'leaving');
+  const ready = staying.filter(({ phase }) => phase === 'ready');
   const chosen = ready.length > 0 ? ready : staying;
   const nodes = new Set(chosen.map(({ node }) => node));
   const { blockedNodes = [] } = packetFilter;
@@ -74,7 +74,7 @@ export function namedContainers(snapshot: NodeSnapshot, packetFilter: PacketFilt
   return inStack > 0 || (ready.length > 0 && started.length > 0) ? started : undefined;
 }
 
-const isLost = ({ standing }: CalledInstance): boolean => standing === 'lost';
+const isLost = ({ phase }: CalledInstance): boolean => phase === 'lost';
 
 /** Checks for an end that the store may not show yet. While Docker restarts, its containers keep running. */
 function isDown(work: LocalInstance): boolean {

@@ -25,10 +25,10 @@ const networks = [
   { name: 'db', service: 'db', bridge: 'br-db', subnet: '10.210.0.64/26', gateway: '10.210.0.65' },
 ];
 const db = (change: Partial<Assignment> = {}): Assignment => assignment('db-0', { service: 'db', protocol: 'tcp', ...change });
-const here = (id: string, standing: CalledInstance['standing'] = 'ready'): CalledInstance => ({ id, node: nodeId, standing });
+const here = (id: string, phase: CalledInstance['phase'] = 'ready'): CalledInstance => ({ id, node: nodeId, phase });
 const tcp = { isEveryPort: false, protocol: 'tcp', port: 5432, extra: [] };
 const remote = '10.213.0.2';
-const away = (change: Partial<CalledInstance> = {}): CalledInstance => ({
+const elsewhere = (change: Partial<CalledInstance> = {}): CalledInstance => ({
   ...here('db-1'),
   node: 'other',
   address: remote,
@@ -100,7 +100,7 @@ test('a call stays in the kernel only if everything about its target is known; o
   assert.equal(wayOf(node()), 'kernel, open calls continue');
   assert.equal(wayOf(node({ engines: { docker: { known: false, reason: 'it restarts' } } })), 'kernel, open calls continue');
   const toSidecar = {
-    'an instance on a node without WireGuard': node({}, { local: local([here('db-0'), away()]) }),
+    'an instance on a node without WireGuard': node({}, { local: local([here('db-0'), elsewhere()]) }),
     'an unreadable instance': node({}, { local: local([here('db-0')], { hasUnreadable: true }) }),
     'no ready instance': node({}, { local: local([here('db-0', 'unready')]) }),
     'a ready instance without an assignment': node({}, { local: local([here('db-0'), here('db-1')]) }),
@@ -146,7 +146,7 @@ test('test packets go from a running caller, take turns, and continue while call
   assert.equal(localCallsProblem(running(['web-0'])), undefined);
   assert.deepEqual(new Set([0, 1, 2].map((turn) => probeOf(running(['web-0', 'web-1']), turn)?.pid)), new Set([10, 11]));
   assert.equal(probeOf(running([]), 0), undefined);
-  const apart = running(['web-0'], { local: local([away()]), ranges: ranges(), blockedNodes: ['other'] });
+  const apart = running(['web-0'], { local: local([elsewhere()]), ranges: ranges(), blockedNodes: ['other'] });
   assert.equal(localProbesOf(apart, localInstancesOf(apart), () => 0)?.get('other')?.address, remote);
   assert.deepEqual(localCallsProblem(apart)?.details, { nodes: ['other'] });
 });
@@ -198,10 +198,10 @@ test('a container on another node has ports only if its service is known, and ne
   const record = { instance_id: 'db-1', service: 'db', node_id: 'other', ip: '10.0.0.1', port: 1, state: 'ready' } as const;
   const routed: ServiceInstance = { ...record, container_address: remote, container_port: 5432 };
   const spec = { protocol: 'tcp', ports: {} } as const;
-  assert.deepEqual(calledServiceOf(nodeId, [routed, { ...routed, state: 'gone' }], { spec }), called([away()]));
+  assert.deepEqual(calledServiceOf(nodeId, [routed, { ...routed, state: 'gone' }], { spec }), called([elsewhere()]));
   for (const target of [{}, { spec: { ...spec, mtls_required: true } }] as const)
     assert.equal(calledServiceOf(nodeId, [routed], target)?.instances[0]?.ports, undefined);
-  assert.equal(calledServiceOf(nodeId, [{ ...routed, state: 'unhealthy', reason_code: 'node_lost' }])?.instances[0]?.standing, 'lost');
+  assert.equal(calledServiceOf(nodeId, [{ ...routed, state: 'unhealthy', reason_code: 'node_lost' }])?.instances[0]?.phase, 'lost');
   assert.equal(calledServiceOf(nodeId, [record, undefined])?.hasUnreadable, true);
   assert.equal(calledServiceOf(nodeId, []), undefined);
 });
@@ -209,19 +209,19 @@ test('a container on another node has ports only if its service is known, and ne
 test("a name leads to another node only over a direct path, from and to addresses in the nodes' own ranges", () => {
   const ways = (filter: Partial<PacketFilterSnapshot>): string => {
     const { bridges, routes } =
-      rulesOf(node({}, { local: local([here('db-0'), away()]), ranges: ranges(), ...filter })).localCalls ?? assert.fail();
+      rulesOf(node({}, { local: local([here('db-0'), elsewhere()]), ranges: ranges(), ...filter })).localCalls ?? assert.fail();
     return `name: ${routes.flatMap(({ others }) => others.map((to) => to.address)).join()}; address: ${bridges['br-web']?.remoteTargets.join() ?? ''}`;
   };
   assert.equal(ways({}), `name: ${address},${remote}; address: ${remote}`);
   assert.equal(ways({ blockedNodes: ['other'] }), `name: ; address: ${remote}`);
-  assert.equal(ways({ local: local([here('db-0'), away()], { prefersNear: true }) }), `name: ; address: ${remote}`);
+  assert.equal(ways({ local: local([here('db-0'), elsewhere()], { prefersNear: true }) }), `name: ; address: ${remote}`);
   assert.equal(ways({ ranges: ranges(false) }), 'name: ; address: ');
   assert.equal(ways({ ranges: { ...ranges(), own: '10.214.0.0/19' } }), 'name: ; address: ');
-  assert.equal(ways({ local: local([away({ address: '10.210.0.2' })]) }), 'name: ; address: ');
+  assert.equal(ways({ local: local([elsewhere({ address: '10.210.0.2' })]) }), 'name: ; address: ');
 });
 
 test('a call from another node ends with its permission, and a restarted agent keeps the table until it knows the instances', () => {
-  const withCaller = { ...local([here('db-0')]), services: new Map([['web', called([away({ id: 'web-1' })])]]) };
+  const withCaller = { ...local([here('db-0')]), services: new Map([['web', called([elsewhere({ id: 'web-1' })])]]) };
   const [allowing, denying] = [withCaller, { ...withCaller, callers: new Map() }].map((one) =>
     rulesOf(node({}, { local: one, ranges: ranges() })),
   );
@@ -264,7 +264,7 @@ test('only the own stack notices a fixed address', () => {
 test('a refused call is reported only while the rules refuse it', () => {
   const noted = [address, remote].map((target) => ({ caller: '10.210.0.2', target }));
   assert.deepEqual(stillRefused(rulesOf(node()), networks, noted), [{ source: 'web', address: remote }]);
-  assert.deepEqual(stillRefused(rulesOf(node({}, { local: local([away()]), ranges: ranges() })), networks, noted), []);
+  assert.deepEqual(stillRefused(rulesOf(node({}, { local: local([elsewhere()]), ranges: ranges() })), networks, noted), []);
 });
 
 test('a drain counts the open TCP connections of both listings, and one while the rules lead to the instance', () => {

@@ -66,7 +66,7 @@ export function localProbesOf(
   });
   const elsewhere = [...packetFilter.local.services].flatMap(([service, { instances }]) =>
     containersElsewhere(packetFilter, service)
-      .filter(({ id }) => instances.some((one) => one.id === id && one.standing === 'ready'))
+      .filter(({ id }) => instances.some((one) => one.id === id && one.phase === 'ready'))
       .map(({ address, node }) => ({ node, service, address, allows: (from: string) => calls[from]?.remoteTargets.includes(address) })),
   );
   const probes = new Map<string, LocalProbe>();

@@ -44,7 +44,7 @@ export function calledServiceOf(
   const present = records.filter((record) => record !== undefined).filter(({ state }) => state !== 'gone');
   const instances = present.map((record): CalledInstance => {
     const { container_address: address, container_port: port, extra_ports: extra = [], instance_id: id, node_id: node } = record;
-    const common = { id, node, standing: standingOf(record) };
+    const common = { id, node, phase: phaseIn(record) };
     if (node === nodeId || address === undefined) return common;
     const ports = spec && { isEveryPort: spec.every_port === true, protocol: spec.protocol, port, extra };
     return { ...common, address, ...(ports && !needsSidecars(spec) && { ports }) };
@@ -56,7 +56,7 @@ export function calledServiceOf(
   };
 }
 
-function standingOf({ desired = 'running', reason_code: reason, state }: ServiceInstance): CalledInstance['standing'] {
+function phaseIn({ desired = 'running', reason_code: reason, state }: ServiceInstance): CalledInstance['phase'] {
   if (desired !== 'running' || state === 'draining') return 'leaving';
   return state === 'ready' ? 'ready' : reason === 'node_lost' ? 'lost' : 'unready';
 }

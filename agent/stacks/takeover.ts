@@ -27,13 +27,15 @@ export function takeoverHandlers({ config: { policy }, oldContainers, pushed }: 
           check('push');
           await pushed?.adopt(image);
         }
-        return void (await oldContainers.stop(containers, signal));
+        await oldContainers.stop(containers, signal);
+        return undefined;
       },
     },
     hand_back: {
       run: async ({ order: { containers = [] }, signal }) => {
         check('takeover');
-        return void (await oldContainers.start(containers, signal));
+        await oldContainers.start(containers, signal);
+        return undefined;
       },
     },
   };

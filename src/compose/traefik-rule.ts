@@ -22,7 +22,10 @@ export function parseRule(rule: string): Match[] | undefined {
 export function modernRule(rule: string): string {
   const matchers = rule.split(';').map((matcher) => {
     const [name = '', values = ''] = matcher.split(/:(.*)/s);
-    return `${name}(${values.split(',').map((value) => `"${value.trim()}"`)})`;
+    return `${name}(${values
+      .split(',')
+      .map((value) => `"${value.trim()}"`)
+      .join()})`;
   });
   return matchers.join('&&');
 }

@@ -85,7 +85,7 @@ export class ForeignDataFinder {
         restart: restartOf(HostConfig),
         image: Config.Image,
         image_id: image.Id,
-        digests: (image.RepoDigests as string[] | null) ?? [],
+        digests: image.RepoDigests ?? [],
         written: mountsOf(listed).flatMap(({ isWritable, source, use: { target } }) => (isWritable ? { source, target } : [])),
       });
     }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
-import { refuseStart } from '#plan/volumes/outside-writers.ts';
+import { refuseStart } from '#plan/volumes/refuse-start.ts';
 import fc from '#model/testing/fast-check.ts';
 import { type Conversion, convertCompose, type ComposeInput } from './convert.ts';
 import { splitWords } from './command-line.ts';

@@ -8,14 +8,8 @@ import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { isTraefik } from '#plan/stacks/traefik.ts';
-import {
-  type ComposeContainer,
-  type DataQuery,
-  type ForeignData,
-  isSystemPath,
-  refuseStart,
-  sharingLabel,
-} from '#plan/volumes/outside-writers.ts';
+import { type ComposeContainer, type DataQuery, type ForeignData, isSystemPath, sharingLabel } from '#plan/volumes/outside-writers.ts';
+import { refuseStart } from '#plan/volumes/refuse-start.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';

@@ -1,9 +1,7 @@
-// Decides that no app starts on data to which a container outside of the cluster writes, and checks what agents report of such data. Pure.
-import { PhotonError } from '#model/core/errors.ts';
+// Describes data to which a container outside of the cluster writes, and checks what agents report of such data. Pure.
 import { isMachineFile } from '#model/volumes/mounts.ts';
 import type { OldContainer } from '#model/stacks/takeover.ts';
 import { isObject } from '#model/core/json.ts';
-import { isNamedAfter } from '#model/stacks/names.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { imageReference } from '#model/apps/startable.ts';
 import { isImageId } from '#plan/images/reference.ts';
@@ -57,21 +55,6 @@ const systemPaths = [
 export function isSystemPath(source: string): boolean {
   const path = normalizePath(source);
   return source.startsWith('/') && (isMachineFile(path) || systemPaths.some((pattern) => pattern.test(path)));
-}
-
-/**
- * Throws `process_failed` if running containers have the data mounted for writing. `mayShare`: the app has already run on it, and it has
- * no database. A file server must not keep the app down then, so only the app's predecessor of Docker Compose counts.
- */
-export function refuseStart(service: string, { source, uses, writers }: Omit<ForeignData, 'is_empty'>, mayShare: boolean): void {
-  const stacks = [...service.matchAll(/-/g)].map(({ index }) => service.slice(0, index));
-  const predecessors = uses.filter(({ service: name }) => {
-    const isShortened = stacks.some((stack) => isNamedAfter(service, stack, name));
-    return isShortened || `-${service}`.endsWith(`-${name.toLowerCase().replaceAll(/[_.]+/g, '-')}`);
-  });
-  const blocking = writers.filter((one) => !mayShare || predecessors.some(({ container }) => container === one));
-  const problem = `the container ${blocking.join(', ')}, which is not of the cluster, writes to ${source}`;
-  if (blocking.length > 0) throw new PhotonError('process_failed', problem, { next: howToStop(blocking) });
 }
 
 /** Returns the advice for data to which these containers write. `docker compose down` would detach their anonymous volumes. */

@@ -260,6 +260,23 @@ test('a stack asks once for all its services, before it writes one', async () =>
   assert.equal(await grantIn(context, 'shop-web'), null);
 });
 
+test("a deployer's dry run ends as the real command does", async () => {
+  const context = await cluster();
+  const deployer = deployerOf(context);
+  const file = join(directory, 'privileged.yaml');
+  writeFileSync(file, 'services: { web: { image: web, privileged: true } }');
+  const quota = { kind: 'Quota', stack: 'shop' };
+  for (const flags of [['--dry-run'], []]) {
+    await refused(context, () => apply(deployer, [web], ...flags), /only an operator can grant it.*Ask an operator/s);
+    await refused(context, () => run(deployer, ['stack', 'deploy', 'shop', '-f', file, ...flags]), /only an operator can grant it/);
+    const [code, text] = await apply(deployer, [plain, quota], ...flags);
+    assert.deepEqual([code === 0, /needs the role operator/.test(text)], [false, true], text);
+    await expect(apply(deployer, [plain], ...flags), 0);
+  }
+  await expect(apply(context, [web, quota], '--dry-run'), 0);
+  await expect(run(deployer, ['diff', '-f', '-'], { input: textOf([web]) }), 1);
+});
+
 test('a wait fails at once without a grant, but not for a status that is older than the grant', async () => {
   const context = await cluster();
   const observed = await putAs(context, keyOf('demo', 'service', 'web'), web);

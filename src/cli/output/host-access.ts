@@ -37,7 +37,7 @@ export function printRequests(print: (text: string) => void, requests: readonly 
     const lines = [
       `service/${service} asks for access to the machine:`,
       ...access.map((one) => `  - ${describeHostAccess(one)}${granted.includes(one) ? ' (granted before)' : ''}`),
-      ...(run ? [`  The grant holds for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
+      ...(run ? [`  A grant would hold for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
       ...secrets.map((one) => `  ${describeSecret(one)}`),
       ...(run && listsSpec(request, isStored) ? yamlLines(executes).map((line) => `    ${line}`) : []),
     ];

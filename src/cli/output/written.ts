@@ -99,6 +99,12 @@ export function printPreview(context: Context, preview: Preview): void {
   });
 }
 
+/** Returns the exit code of a dry run. Throws the error with which the real command would be refused. */
+export function finishDryRun({ refusal }: Preview): number {
+  if (refusal) throw new PhotonError(refusal.code, refusal.message, refusal);
+  return exitCodes.done;
+}
+
 function printActions(context: Context, preview: Preview): void {
   const { terminal } = context;
   terminal.out(`\n${preview.actions.length === 0 ? 'The controller would do nothing.' : 'The controller would then:'}\n`);

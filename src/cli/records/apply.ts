@@ -7,7 +7,7 @@ import { targetOf } from '#plan/apps/rollouts/progress.ts';
 import { collect, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
-import { exitCodeOf, printPreview, printWritten } from '#cli/output/written.ts';
+import { exitCodeOf, finishDryRun, printPreview, printWritten } from '#cli/output/written.ts';
 import { readSources } from '#cli/core/sources.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 
@@ -33,8 +33,9 @@ export function addApplyCommands(program: Command, stdin: () => Promise<Uint8Arr
     .run(async (context, { dryRun, file, wait, ...flags }) => {
       const sources = await read(file);
       if (!dryRun) return apply(context, sources, flags, wait);
-      printPreview(context, await context.ops.diffDocuments({ sources, laterRevisions: flags.laterRevisions }));
-      return exitCodes.done;
+      const preview = await context.ops.diffDocuments({ sources, laterRevisions: flags.laterRevisions });
+      printPreview(context, preview);
+      return finishDryRun(preview);
     });
   program
     .command('diff')

@@ -17,7 +17,7 @@ import { follow, printResult, printTable, progressContext } from '#cli/output/re
 import { followCompose, printPublished, printStackEvent } from '#cli/output/stack.ts';
 import type { Tone } from '#platform/terminal.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
-import { exitCodeOf, printPreview } from '#cli/output/written.ts';
+import { exitCodeOf, finishDryRun, printPreview } from '#cli/output/written.ts';
 import { composeOptions } from './compose.ts';
 import { finishDeletion } from '#cli/records/delete.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
@@ -131,7 +131,7 @@ async function preview(context: Context, input: DeployInput, ports: Ports): Prom
   if (!result) return exitCodes.invalid;
   printPreview(context, result);
   for (const message of result.warnings) printStackEvent(terminal, { type: 'warning', message });
-  return exitCodes.done;
+  return finishDryRun(result);
 }
 
 async function deploy(

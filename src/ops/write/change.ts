@@ -42,3 +42,9 @@ export function grantSubject({ base, isValid, manifest: { isStored = false, key,
 export function plannedOf({ manifest: { kind, ids, key }, verdict, differences, notes }: Change): PlannedChange {
   return { kind, id: ids.join('/'), key, action: verdict, differences, ...(notes.length > 0 && { notes }) };
 }
+
+/** Returns the key of the first changed record of each kind, which is enough to test the permission to write. */
+export function firstKeysOf(changes: readonly Change[]): string[] {
+  const changed = changes.filter(({ verdict }) => verdict !== 'unchanged');
+  return [...new Map(changed.toReversed().map(({ manifest: { key, kind } }) => [kind, key])).values()];
+}

@@ -1,24 +1,27 @@
 // Previews the controller's reaction to changes: runs the controller's planner on the current records plus the changes.
 // Guarantees: writes nothing. The preview ends before the first action that depends on an agent.
 import { checkClaims } from './admission.ts';
-import { type Change, type PlannedChange, plannedOf, grantSubject } from './change.ts';
+import { type Change, type PlannedChange, firstKeysOf, plannedOf, grantSubject } from './change.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { clusterPrefix, keyOf } from '#model/core/keys.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
-import { hasRole } from '#plan/access/person.ts';
+import { hasRole, stacksWith } from '#plan/access/person.ts';
 import { type ClusterAction, runSpecWritesOf } from '#plan/core/cluster/actions.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import type { Blocked } from '#plan/core/plan.ts';
 import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
 import { compute, holdCluster, type OpContext } from '#ops/core/context.ts';
 import { type GrantChange, planGrants } from './grants.ts';
-import type { Consent } from './grant-requests.ts';
+import { type Consent, GrantNeeded } from './grant-requests.ts';
 import type { AccessRequest } from '#plan/grants/request.ts';
 import { differences } from '#ops/store/differences.ts';
+import { testWrite } from '#ops/store/write-access.ts';
+import type { Written } from '#ops/store/written.ts';
 
 /** Changes, and what the controller would do after them. */
 export interface Preview {
@@ -34,6 +37,8 @@ export interface Preview {
   rollout: boolean;
   /** The changed services whose rollout starts canaries, and then waits for `rollout promote`. */
   canaries?: string[];
+  /** The error with which the same user's write would be refused. */
+  refusal?: NonNullable<Written['error']>;
 }
 
 /** The reason of a rollout that waits for its instances. */
@@ -56,7 +61,14 @@ export async function previewChanges(context: OpContext, changes: readonly Chang
   const planned = await planGrants(context, changes.map(grantSubject), consent);
   // A deployer can't write the grants, so the preview shows that its services would wait for them.
   const grants = planned.mayGrant ? planned : { ...planned, changes: [] };
-  return holdCluster(context, () => comparePlans(context, changes, grants));
+  const preview = await holdCluster(context, () => comparePlans(context, changes, grants));
+  const isViewer = person && !hasRole(person, 'deployer') && stacksWith(person, 'deployer').length === 0;
+  const keys = isViewer ? [] : firstKeysOf(changes);
+  const denied = keys.length === 0 ? undefined : await testWrite(context.store, keys).then(() => undefined, asPhotonError);
+  const refused = planned.mayGrant ? denied : new GrantNeeded(planned.requests, false);
+  if (!refused) return preview;
+  const { code, message, next } = refused;
+  return { ...preview, refusal: { code, message, ...(next !== undefined && { next }) } };
 }
 
 async function comparePlans(

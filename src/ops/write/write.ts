@@ -26,7 +26,7 @@ import { lastReadable, previousRecord } from '#ops/store/history.ts';
 import type { Written } from '#ops/store/written.ts';
 import { outdatedVersions, pinVersions, readVersions } from './secret-versions.ts';
 import { noteStalledRollouts } from './stalled-rollouts.ts';
-import { type Change, grantSubject, type Verdict } from './change.ts';
+import { type Change, firstKeysOf, grantSubject, type Verdict } from './change.ts';
 
 /** Limit of retries for a record that other writers change at the same time. */
 const maxRounds = 20;
@@ -180,11 +180,8 @@ export async function writeChanges(
   const granted: Written[] = [];
   let grants = planned ?? (await confirmedGrants(context, changes.map(grantSubject), consent));
   let open = [...changes];
-  // The first record of each kind: rights depend on nothing else.
-  const kinds = new Map(
-    changes.toReversed().flatMap(({ manifest, verdict }) => (verdict === 'unchanged' ? [] : [[manifest.kind, manifest.key]])),
-  );
-  if (kinds.size > 1) await testWrite(context.store, [...kinds.values()]);
+  const keys = firstKeysOf(changes);
+  if (keys.length > 1) await testWrite(context.store, keys);
   for (let round = 0; open.length > 0; round++) {
     const grantOf = new Map(grants.map((grant) => [grant.with, grant]));
     const writeOne = async (change: Change): Promise<{ manifest: Manifest; next: Change | Written }> => {

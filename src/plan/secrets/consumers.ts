@@ -1,9 +1,9 @@
 // Decides which secrets a record uses, and which records need a secret. Pure.
 // Guarantees: an invalid record needs every version of each secret that it may name.
-import type { Assignment, Service } from '#model/core/generated.ts';
+import type { Assignment, IngressTable, Service } from '#model/core/generated.ts';
 import { type SecretId, secretScopeOf } from '#model/secrets/secrets.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { withRunSpec } from '#model/apps/run-specs.ts';
 
@@ -23,8 +23,17 @@ export function routeSecretsOf({ routes = [], stack }: Pick<Service, 'routes' | 
   return [...new Set(names)].map((name) => ({ scope: secretScopeOf(stack), name }));
 }
 
+/** Returns a function that lists the secrets of a published route. `hosts`: those of its table. */
+export function publishedSecretsOf(hosts: NonNullable<IngressTable['https']>['hosts'] = []): (route: PublishedRoute) => SecretId[] {
+  const certificates = new Map(hosts.map(({ host, secret }) => [host, secret]));
+  return ({ basic_auth: name, host, stack }) =>
+    [certificates.get(host) ?? [], name === undefined ? [] : { scope: secretScopeOf(stack), name }].flat();
+}
+
+type PublishedRoute = { host: string; stack?: string | undefined; basic_auth?: string | undefined };
+
 /** The kinds that `usersIn` reads, in the order that it needs. A revision counts because a rollback can restore it. */
-export const userKinds = ['service', 'assignment', 'revision'] as const;
+export const userKinds = ['service', 'assignment', 'revision', 'ingress'] as const;
 
 export interface SecretUser {
   /** Of the secret. */
@@ -50,7 +59,7 @@ export function usersIn(
   const specs = stored.filter(({ key }) => parseKey(clusterId, key)?.kind === 'run-spec');
   const specsAt = Map.groupBy(specs, ({ key }) => placeOf(parseKey(clusterId, key)?.ids));
   const parsedSpecs = new Map<string, ParsedEntry | undefined>();
-  return stored.flatMap((kv): SecretUser[] => {
+  const users = stored.flatMap((kv): SecretUser[] => {
     const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
     const [kind, service = ''] = [userKinds.find((one) => one === found), ids?.['service'] ?? ids?.['name']];
     if (!kind || (kind !== 'service' && !scopes.has(service))) return [];
@@ -71,11 +80,26 @@ export function usersIn(
       used.push(...secretsOf(parsed.entry.record.spec).map((one) => ({ ...one, scope: scopes.get(service) ?? scope })));
     return used.filter(isAsked).map(({ name, version }) => ({ name, kind, service, version }));
   });
+  // A service may keep routes that its record no longer has. The table of an unreachable node may be old, so the latest one decides.
+  const [latest] = stored.filter(({ key }) => parseKey(clusterId, key)?.kind === 'ingress').sort((a, b) => b.modRevision - a.modRevision);
+  const { https, routes = [] } = parseRecord(clusterId, 'ingress', latest) ?? {};
+  const secretsOfRoute = publishedSecretsOf(https?.hosts);
+  const isOnlyPublished = (id: SecretId): boolean => isAsked(id) && !users.some(({ kind, name }) => kind === 'service' && name === id.name);
+  const published = routes
+    .filter(({ service }) => scopes.has(service))
+    .flatMap((route) =>
+      secretsOfRoute(route)
+        .filter(isOnlyPublished)
+        .map(({ name }): SecretUser => ({ name, kind: 'ingress', service: route.service })),
+    );
+  return [...users, ...published];
 }
 
 /** Lists the consumers of a secret for a message. */
 export function describeUsers(users: readonly SecretUser[]): string {
-  return [...new Set(users.map(({ invalid, service }) => (invalid ? `the invalid record ${invalid}` : `service/${service}`)))].join(', ');
+  const textOf = ({ invalid, kind, service }: SecretUser): string =>
+    invalid ? `the invalid record ${invalid}` : `${kind === 'ingress' ? 'the published routes of ' : ''}service/${service}`;
+  return [...new Set(users.map(textOf))].join(', ');
 }
 
 /** Checks whether deleted services of a stack leave data, whose passwords its secrets may be. `withVolume`: those with volume records. */

@@ -2,8 +2,8 @@
 // Guarantees: an invalid record of a secret keeps the published version, and a kept route keeps its secrets.
 import type { IngressTable } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { type SecretId, secretKey, secretScopeOf, type SecretVersionId } from '#model/secrets/secrets.ts';
-import { routeSecretsOf } from '#plan/secrets/consumers.ts';
+import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { publishedSecretsOf, routeSecretsOf } from '#plan/secrets/consumers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import type { Claim } from './claim.ts';
@@ -24,12 +24,10 @@ export function settleSecrets(
   const { ingress, services } = context.snapshot.tables;
   const published = new Map([...ingress.values()].flatMap(({ record }) => record.secrets ?? []).map((one) => [secretKey(one), one]));
   const settled = new Map<string, SecretVersionId>();
-  const certificates = new Map(hosts.map(({ host, secret }) => [host, secret]));
-  const keptOf = ({ host, options: { basic_auth: name }, stack }: Claim): SecretId[] =>
-    [certificates.get(host) ?? [], name === undefined ? [] : { scope: secretScopeOf(stack), name }].flat();
+  const keptOf = publishedSecretsOf(hosts);
   for (const [name, own] of Map.groupBy(claims, ({ service }) => service)) {
     const service = own[0]?.isKept ? undefined : services.get(name)?.record;
-    for (const id of service ? routeSecretsOf(service) : own.flatMap(keptOf)) {
+    for (const id of service ? routeSecretsOf(service) : own.flatMap((claim) => keptOf({ ...claim, ...claim.options }))) {
       const version = currentVersion(context, id, published.get(secretKey(id))?.version);
       if (version !== undefined) settled.set(secretKey(id), { ...id, version });
       else if (service)

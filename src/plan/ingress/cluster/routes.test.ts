@@ -4,7 +4,9 @@ import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { maxRecordBytes } from '#model/validation/validate.ts';
 import { planAddresses } from '#plan/network/names/plan.ts';
 import { planCallTargets } from '#plan/network/sidecars/call-targets.ts';
-import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import { describeUsers, userKinds, usersIn } from '#plan/secrets/consumers.ts';
+import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 function withIngress(): ModelCluster {
   const cluster = new ModelCluster();
@@ -174,6 +176,13 @@ test('a service whose routes grow beyond the limit keeps those that it had, with
   deploy(cluster, 'wiki-web', largeRoutes('wiki.example', 2));
   assert.deepEqual(cluster.tables.ingress.get('a')?.record, table);
   assert.deepEqual([reasonsOf(cluster, 'shop-web'), reasonsOf(cluster, 'wiki-web')], [['routes_too_large'], ['routes_too_large']]);
+  const stored = [...cluster.store].map(([key, value]) => ({ key, ...value, lease: '0' }));
+  const ordered = userKinds.flatMap((kind) => stored.filter(({ key }) => key.startsWith(prefixOf(clusterId, kind))));
+  for (const name of ['users', 'certificate'])
+    assert.match(
+      describeUsers(usersIn(clusterId, ordered, { scope: 'shop', names: [name] })),
+      /^the published routes of service\/shop-web$/,
+    );
   cluster.delete(cluster.key('service', 'blog-0'));
   cluster.settle();
   assert.deepEqual([routesOf(cluster).length, reasonsOf(cluster, 'shop-web')], [96 + 4 + 2, []]);

@@ -384,6 +384,25 @@ describe('doctor', () => {
         machine({ trial: { value: { ...packets, names: { resolves: true, calls: false } } } }),
         ['names', 'fail', /did not reach the sidecar/, /ufw allow from 10\.210/],
       ],
+      [
+        'an agent that cannot load its rules',
+        (facts) => {
+          machine({ trial: { value: { ...packets, names: { resolves: false, calls: false } } } })(facts);
+          const condition = { type: 'isolation_off', ...explain('filter_failed', { problem: 'nft failed' }), since: at(-1) };
+          Object.assign((facts.store.nodes as { value: Node[] }).value[0] ?? {}, { conditions: [condition] });
+        },
+        ['packet_filter', 'fail', /nft failed/, /^fix that cause/],
+        ['names', 'fail', /got no answer .*nft failed/, /^fix that cause/],
+      ],
+      [
+        'an nft that fails, and no report of the agent',
+        machine({
+          isolation: { unknown: 'nft failed', next: 'repair nft' },
+          trial: { value: { ...packets, names: { resolves: false, calls: false } } },
+        }),
+        ['packet_filter', 'warn', /nft failed/, /^repair nft/],
+        ['names', 'fail', /got no answer .*nft failed/, /^repair nft/],
+      ],
       ['data_dir in memory', machine({ volatile: { value: true } }), ['data_dir', 'warn', /data_dir is in memory/, /on a disk/]],
       [
         'a kernel that resets waiting connections',

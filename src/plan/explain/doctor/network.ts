@@ -16,23 +16,34 @@ export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<re
     : [];
   const packets = trial && isKnown(trial) && 'app' in trial.value ? trial.value : undefined;
   const count = packets ? 1 : 0;
-  const reported = troublesOf(nodes, (records) =>
-    (records.find(({ node_id: id }) => id === nodeId)?.conditions ?? []).flatMap(({ message, type }): Trouble[] =>
-      type === 'names_off' || type === 'names_missing' ? [{ result: 'warn', message, advice: adviceOn(type) }] : [],
-    ),
-  );
+  const conditions = (isKnown(nodes) && nodes.value.find(({ node_id: id }) => id === nodeId)?.conditions) || [];
+  const reportedAs = (...types: string[]): Trouble[] =>
+    conditions
+      .filter(({ type }) => types.includes(type))
+      .map(({ message, reason, type }) => ({ result: reason === 'filter_failed' ? 'fail' : 'warn', message, advice: adviceOn(type) }));
+  // The agent knows why its rules are missing, and when they are outdated.
+  const rules = reportedAs('isolation_off')[0] ?? rulesTrouble(isolation);
+  const cause = packets?.hasBridge === false ? troubleOf(reasonOf('bridge_unknown')) : rules;
   return [
-    ...checkRules(isolation),
+    ...checkFindings(
+      'packet_filter',
+      [rules],
+      isKnown(isolation) && !isolation.value ? 0 : 1,
+      "the agent's rules are in the packet filter",
+    ),
     ...checkFindings('containers', untried, 0, ''),
     ...checkFindings(
       'isolation',
-      [packets && isolationTrouble(packets)],
+      [packets && isolationTrouble(packets, cause)],
       count,
       'neither another user nor another service reached a container directly',
     ),
     ...checkFindings(
       'names',
-      [packets && namesTrouble(packets), ...reported],
+      [
+        packets && namesTrouble(packets, cause ?? reportedAs('names_off')[0]),
+        ...troublesOf(nodes, () => reportedAs('names_off', 'names_missing')),
+      ],
       count,
       'a container resolved a name, and reached the sidecar at its address',
     ),
@@ -40,33 +51,29 @@ export function checkNetwork({ isolation, trial }: MachineFacts, nodes: Known<re
   ];
 }
 
-function checkRules(isolation: MachineFacts['isolation']): Finding[] {
+function rulesTrouble(isolation: MachineFacts['isolation']): Trouble | undefined {
+  if (!isKnown(isolation)) return notChecked(isolation);
   const problems = { missing: 'its rules are not in the packet filter', off: 'mesh.packet_filter is false' };
-  const troubles = troublesOf(isolation, (state) => [
-    state === undefined || state === 'on' ? undefined : troubleOf(reasonOf('isolation_off', { problem: problems[state] })),
-  ]);
-  const count = isKnown(isolation) && isolation.value === undefined ? 0 : 1;
-  return checkFindings('packet_filter', troubles, count, "the agent's rules are in the packet filter");
+  const { value: state = 'on' } = isolation;
+  return state === 'on' ? undefined : troubleOf(reasonOf('isolation_off', { problem: problems[state] }));
 }
 
-/** Adds the cause to a problem if the agent does not find the bridge: then no firewall rule can name it. */
-function withCause({ hasBridge }: Packets, trouble: Trouble): Trouble {
-  const { advice, message } = troubleOf(reasonOf('bridge_unknown'));
-  return hasBridge ? trouble : { ...trouble, message: `${trouble.message}: ${message}`, advice };
+/** Adds a known cause to a problem, whose own advice only guesses that another firewall is in the way. */
+function withCause(cause: Trouble | undefined, trouble: Trouble): Trouble {
+  return cause ? { ...trouble, message: `${trouble.message}: ${cause.message}`, advice: cause.advice } : trouble;
 }
 
-function isolationTrouble(packets: Packets): Trouble | undefined {
+function isolationTrouble(packets: Packets, cause: Trouble | undefined): Trouble | undefined {
   const { byRoot, byService, byUser } = packets.app;
   const callers = [...(byUser ? ['another user of this machine'] : []), ...(byService ? ['a container of another service'] : [])];
-  if (callers.length > 0) return withCause(packets, troubleOf(reasonOf('app_exposed', { callers })));
-  return byRoot ? undefined : withCause(packets, troubleOf(reasonOf('app_unreachable', { pool: packets.pool })));
+  if (callers.length > 0) return withCause(cause, troubleOf(reasonOf('app_exposed', { callers })));
+  return byRoot ? undefined : withCause(cause, troubleOf(reasonOf('app_unreachable', { pool: packets.pool })));
 }
 
-function namesTrouble(packets: Packets): Trouble | undefined {
-  const { names, pool } = packets;
+function namesTrouble({ names, pool }: Packets, cause: Trouble | undefined): Trouble | undefined {
   if (!names) return notChecked({ unknown: 'no sidecar runs yet', next: 'run the command again when a service runs here' });
   if (names.resolves && names.calls) return undefined;
-  return withCause(packets, troubleOf(reasonOf(names.resolves ? 'calls_blocked' : 'dns_blocked', { pool })));
+  return withCause(cause, troubleOf(reasonOf(names.resolves ? 'calls_blocked' : 'dns_blocked', { pool })));
 }
 
 function wayOutTrouble({ outside: { hosts, isReached }, pool }: Packets): Trouble | undefined {

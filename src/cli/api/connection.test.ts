@@ -1,0 +1,70 @@
+// Requests to a controller that resets each connection when it is used again, as after the end of its idle time.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import type { ServerResponse } from 'node:http';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { type TestContext, test } from 'node:test';
+import { loginPaths, operationPath } from '#api/people-protocol.ts';
+import { testContext } from '#cli/testing/context.ts';
+import { patienceMs } from '#e2e/harness/scratch.ts';
+import { createAuthorities } from '#pki/ca/authority.ts';
+import { issueServerCertificate } from '#pki/ca/issue.ts';
+import { generateKey } from '#pki/x509/keys.ts';
+import { ApiClient } from './client.ts';
+import { Connection } from './connection.ts';
+import { logInByDevice } from './device-login.ts';
+
+/** Starts the controller. `resets` gets the path of each request that it does not answer. */
+async function connect(
+  t: TestContext,
+  respond: (path: string, response: ServerResponse) => void,
+  resets: string[] = [],
+): Promise<Connection> {
+  const [now, key, used] = [Date.now(), generateKey(), new WeakSet<object>()];
+  const { issuing, root } = createAuthorities({ clusterId: 'demo', now });
+  const { certPem } = issueServerCertificate(issuing, { dns: [], ips: ['127.0.0.1'], publicKey: key.privateKey, now });
+  const server = createServer({ key: key.privateKeyPem, cert: certPem + issuing.certPem }, ({ socket, url = '' }, response) => {
+    if (used.has(socket)) {
+      resets.push(url);
+      socket.destroy();
+    } else respond(url, response);
+    used.add(socket);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const connection = new Connection(
+    { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, ca_pem: root.certPem },
+    patienceMs,
+  );
+  t.after(() => {
+    connection.close();
+    server.close();
+  });
+  return connection;
+}
+
+test('the answer to a question is sent again after a reset, and its operation continues', async (t) => {
+  const resets: string[] = [];
+  let [operation, questions] = [undefined as ServerResponse | undefined, 0];
+  const respond = (path: string, response: ServerResponse): void => {
+    if (path === operationPath('listDatabases')) operation = response;
+    else response.writeHead(204).end();
+    const question = { id: `q${questions++}`, question: { what: 'is_missing', previous_path: '/data' } };
+    if (resets.length === 0) operation?.write(`${JSON.stringify(question)}\n`);
+    else operation?.end('{"result":[]}\n');
+  };
+  const client = new ApiClient(await connect(t, respond, resets), testContext());
+  assert.deepEqual([await client.ops.listDatabases(), resets.length], [[], 1]);
+});
+
+test('a login by device reuses no connection, because its requests are not safe to repeat', async (t) => {
+  const answers: Record<string, object> = {
+    [loginPaths.methods]: { oidc: true },
+    [loginPaths.device]: { device_code: 'device', user_code: 'ABCD', url: 'https://id.example', expires_in_s: 600, interval_s: 1 },
+    [loginPaths.deviceSession]: { token: 'session' },
+  };
+  const resets: string[] = [];
+  const connection = await connect(t, (path, response) => response.end(JSON.stringify(answers[path])), resets);
+  const token = await logInByDevice(connection, { ...testContext(), env: {}, stdin: () => assert.fail() });
+  assert.deepEqual([token, resets], ['session', []]);
+});

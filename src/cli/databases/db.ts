@@ -42,7 +42,8 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         context.terminal.out(tableOf(servers, context.terminal.colour));
         for (const { allowed_stacks: stacks, server } of servers)
           if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
-        for (const { problem, server } of servers) if (problem !== undefined) context.terminal.out(`${server}: ${visible(problem)}\n`);
+        for (const { change, problem: text = change, server } of servers)
+          if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
       });
     });
   db.command('shell <server> [arguments...]')

@@ -1,5 +1,5 @@
 // Reasons that are about the upgrades and rotations of database servers.
-import { row } from '#model/core/reason-row.ts';
+import { fact, row } from '#model/core/reason-row.ts';
 
 export const databaseReasons = {
   database_changing: row(
@@ -7,6 +7,7 @@ export const databaseReasons = {
     ({ progress, service, work }) => `the ${work} of ${service} is under way: ${progress}`,
     (_about, { service }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl db cancel ${service}`,
   ),
+  database_changed: fact({ service: 'text', work: 'text' }, ({ service, work }) => `the ${work} of ${service} has succeeded`),
   database_change_failed: row(
     { service: 'text', problem: 'text' },
     ({ problem }) => problem,

@@ -247,6 +247,7 @@ test('an upgrade completes after its command is interrupted, and only the same c
   await assert.rejects(ops.startDatabaseUpgrade(context, { server, image: 'postgres:19' }), { code: 'conflict' });
   assert.partialDeepStrictEqual(await ops.startDatabaseUpgrade(context, input), { request_id: id, under_way: true });
   assert.equal((await withController(context, ops.waitDatabaseChange(context, { server, request_id: id }))).outcome, 'done');
+  assert.match((await ops.listDatabases(context))[0]?.change ?? '', /^the upgrade to postgres:18 of main has succeeded, \w+ ago$/);
   assert.deepEqual(
     (await readRecords(context, 'service')).map(({ after, run }) => [run?.image, after]),
     [['postgres:18', undefined]],

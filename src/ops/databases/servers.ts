@@ -25,7 +25,7 @@ import {
   consumersOfDatabase,
   withAllowedStack,
 } from '#plan/databases/records.ts';
-import { changeFailure } from '#plan/databases/change.ts';
+import { changeFailure, describeChange } from '#plan/databases/change.ts';
 import { newPassword } from './provide.ts';
 import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
@@ -122,6 +122,8 @@ export interface ListedServer {
   state: 'ready' | 'not ready' | 'stopped' | 'upgrading';
   /** Why its last upgrade or rotation has failed. */
   problem?: string;
+  /** Its upgrade or rotation that is under way, or has succeeded within the last day. */
+  change?: string;
   /** The stacks whose deployers may create databases on it. */
   allowed_stacks: string[];
   /** `job` creates it. Without `services`, its apps were deleted. */
@@ -145,6 +147,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       const usual = service.stopped ? 'stopped' : isReady ? 'ready' : 'not ready';
       const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
       const problem = change && changeFailure(change, context.clock.now())?.message;
+      const text = change && describeChange(change, context.clock.now());
       const databases = databasesOn(service, services).map((one) => ({
         database: sqlNameOf(one),
         job: jobNameOf(one),
@@ -155,6 +158,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
         image,
         state,
         ...(problem !== undefined && { problem }),
+        ...(text !== undefined && { change: text }),
         allowed_stacks: allowedStacksOf(service),
         databases,
       };

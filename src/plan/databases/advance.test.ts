@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { DatabaseChange, Service } from '#model/core/generated.ts';
+import type { DatabaseChange, Service, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
+import { eventsOfAction } from '#plan/loops/cluster/events.ts';
+import type { Explanation } from '#plan/explain/why/parts.ts';
 import { explain } from '#plan/explain/why/why.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { jobNameOf, databaseJobOf, newServer, type Server, serverOf, withDatabases } from './records.ts';
@@ -47,10 +49,12 @@ function requestUpgrade(cluster: ModelCluster, image = 'postgres:18'): void {
   request(cluster, { upgrade: { image } });
 }
 
-function blockedOf(cluster: ModelCluster): string[] {
+function whyOf(cluster: ModelCluster): Explanation {
   const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' };
-  return explain(input, { kind: 'service', ids: ['main'] })?.blocked.map(({ reason }) => reason) ?? [];
+  return explain(input, { kind: 'service', ids: ['main'] }) ?? assert.fail();
 }
+
+const blockedOf = (cluster: ModelCluster): string[] => whyOf(cluster).blocked.map(({ reason }) => reason);
 
 test('an upgrade dumps only once the server has stopped, and leaves the new image without its jobs', () => {
   const cluster = clusterWithServer();
@@ -110,8 +114,7 @@ for (const [why, { before, later }] of Object.entries(failures))
 test('why names an upgrade among the next steps, also before the controller has changed anything', () => {
   const cluster = clusterWithServer();
   requestUpgrade(cluster);
-  const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' };
-  assert.ok(explain(input, { kind: 'service', ids: ['main'] })?.next.some(({ action }) => action.endsWith('continues the upgrade')));
+  assert.ok(whyOf(cluster).next.some(({ action }) => action.endsWith('continues the upgrade')));
 });
 
 test('a new leader keeps the new version although it fails, because it may have taken writes', () => {
@@ -194,6 +197,16 @@ function planOnce(cluster: ModelCluster): void {
 const deleteRun = (cluster: ModelCluster): void =>
   cluster.delete([...(cluster.tables.jobRuns.get('main-dump-abcdef')?.values() ?? [])][0]?.key ?? assert.fail());
 
+function cutOff(cluster: ModelCluster): void {
+  cluster.asleep.add('a');
+  cluster.settle();
+}
+
+const report =
+  (fields: Partial<ServiceInstance>) =>
+  (cluster: ModelCluster): void =>
+    cluster.put('instance', { ...(cluster.instances('main')[0] ?? assert.fail()), ...fields });
+
 const afterWrites: Record<string, ((cluster: ModelCluster) => void)[]> = {
   'it is ready and the upgrade is cancelled': [becomeReady, cancel],
   'it is ready just after a cancellation': [cancel, planOnce, becomeReady],
@@ -201,6 +214,14 @@ const afterWrites: Record<string, ((cluster: ModelCluster) => void)[]> = {
   'it is ready and a run is deleted': [becomeReady, deleteRun],
   'its node is lost and the upgrade is cancelled': [(cluster) => cluster.die('a'), cancel],
   'its node is cut off but has its lease, and the upgrade is cancelled': [(cluster) => cluster.asleep.add('a'), cancel],
+  'it has failed on a node that is cut off just then': [crash, cutOff, (cluster) => cluster.die('a')],
+  'it has failed, and is ready before it stops': [crash, planOnce, planOnce, report({ state: 'ready' })],
+  'it has failed, and its node reports after an outage that it has listened': [crash, cutOff, report({ listening_ports: [5432] })],
+  'it has failed after a reboot, during which sidecars call it': [
+    report({ state: 'unhealthy', reason_code: 'rebooting' }),
+    planOnce,
+    crash,
+  ],
 };
 
 for (const [when, steps] of Object.entries(afterWrites))
@@ -210,7 +231,22 @@ for (const [when, steps] of Object.entries(afterWrites))
     cluster.settle();
     assert.deepEqual([serviceIn(cluster, 'main').run?.image, changeIn(cluster).upgrade?.previous_volume], ['postgres:18', 'main-data']);
     assert.doesNotMatch(changeIn(cluster).problem ?? '', /could not upgrade/);
+    assert.equal(serviceIn(cluster, 'main').stopped, undefined);
   });
+
+test('a new version with a published port stays although it fails, because clients need no sidecar', () => {
+  const cluster = clusterWithServer();
+  const server = serviceIn(cluster, 'main');
+  cluster.put('service', { ...server, run: { ...server.run, publish: [{ port: 5432, host_port: 5432 }] } });
+  cluster.grant('main', ...workloadOfService(serviceIn(cluster, 'main'), nothingReserved).access);
+  cluster.settle();
+  requestUpgrade(cluster);
+  cluster.becomesReady = ({ job }) => !!job;
+  cluster.settle();
+  crash(cluster);
+  cluster.settle();
+  assert.match(changeIn(cluster).problem ?? '', /its data is upgraded to postgres:18, but it is not ready/);
+});
 
 for (const change of [{}, { update: { auto_rollback: true } }, { update: { paused: true } }, { restart: 1 }])
   test(`if the rollout of a new version that was ready never completes, the version stays, also with ${JSON.stringify(change)}`, () => {
@@ -321,6 +357,24 @@ test('a rotation adds a password, restarts each app once, and removes the previo
   assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['4 3', 'done']);
   const apps = [...cluster.tables.services.values()].filter(({ record }) => record.name.startsWith('web'));
   assert.deepEqual(new Set(apps.map(({ record }) => `${record.restart} ${record.run?.secrets?.[0]?.version?.[0]}`)), new Set(['1 3']));
+});
+
+test('the end of a change has an event, and why shows a success for a day', () => {
+  const cluster = clusterWithApps([serviceOf('web')]);
+  const events: string[] = [];
+  const settle = () =>
+    cluster.settle(200, (action) => {
+      if (action.kind === 'database_advance')
+        events.push(...eventsOfAction(action, cluster.tables).map((one) => `${one.id} ${one.reason}`));
+    });
+  requestRotation(cluster, { stack: 'shop' });
+  settle();
+  requestRotation(cluster);
+  settle();
+  assert.deepEqual(events, ['main database_change_failed', 'main database_changed']);
+  assert.match(whyOf(cluster).actual.join('\n'), /^the rotation of main has succeeded, \w+ ago$/m);
+  cluster.pass(86_400);
+  assert.doesNotMatch(whyOf(cluster).actual.join(), /rotation/);
 });
 
 test('a failed rollout or a cancellation ends a rotation while the server accepts both passwords', () => {

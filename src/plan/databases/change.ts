@@ -1,5 +1,6 @@
 // What upgrades and rotations of a database server share: their record, their steps, and what they wait for. Pure.
 import { sha256Hex } from '#model/core/digest.ts';
+import { age } from '#model/core/duration.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { DatabaseChange, JobRun, Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -74,16 +75,25 @@ export function progressOfService({ invalid, snapshot: { tables } }: PlanContext
   return looping ? failedProgressOf(looping, 'crash loop') : unstarted ? failedProgressOf(unstarted, 'not started') : progress;
 }
 
-/** Returns what a change does now, as a reason. */
-export function explainChange({ message = 'waiting for a controller', service, upgrade }: DatabaseChange): Explained {
-  return explain('database_changing', { service, work: upgrade ? `upgrade to ${upgrade.image}` : 'rotation', progress: message });
+/** Returns what a change does now, or how it has ended, as a reason. */
+export function explainChange(change: DatabaseChange): Explained {
+  const { message: progress = 'waiting for a controller', outcome, problem = '', service, upgrade } = change;
+  const work = upgrade ? `upgrade to ${upgrade.image}` : 'rotation';
+  if (outcome === undefined) return explain('database_changing', { service, work, progress });
+  return outcome === 'done' ? explain('database_changed', { service, work }) : explain('database_change_failed', { service, problem });
 }
 
-const failureShownMs = 86_400_000;
+const outcomeShownMs = 86_400_000;
+const ageMs = ({ since }: DatabaseChange, nowMs: number): number => Math.max(0, nowMs - (parseTimestamp(since) ?? 0));
+
+/** Describes a change that is under way, or that has succeeded within the last day. */
+export function describeChange(change: DatabaseChange, nowMs: number): string | undefined {
+  const [{ message }, ms] = [explainChange(change), ageMs(change, nowMs)];
+  if (change.outcome === undefined) return message;
+  return change.outcome === 'done' && ms < outcomeShownMs ? `${message}, ${age(ms)} ago` : undefined;
+}
 
 /** Returns why a change has failed within the last day, unless a user has cancelled it. */
 export function changeFailure(change: DatabaseChange, nowMs: number): Explained | undefined {
-  const { cancelled, outcome, problem = '', service, since } = change;
-  const isRecent = nowMs - (parseTimestamp(since) ?? 0) < failureShownMs;
-  return outcome === 'failed' && !cancelled && isRecent ? explain('database_change_failed', { service, problem }) : undefined;
+  return change.outcome === 'failed' && !change.cancelled && ageMs(change, nowMs) < outcomeShownMs ? explainChange(change) : undefined;
 }

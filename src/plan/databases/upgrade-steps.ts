@@ -1,14 +1,15 @@
 // Decides the next step of an upgrade, whose jobs the requester has written. Pure.
 // Guarantees: the server has stopped before the dump, so no acknowledged write is lost. If a job fails, the server returns to the previous
-// image and volume. It never returns once the new version may have been ready.
+// image and volume. It returns only after the node has stopped the new version, and never if clients may have reached that.
 import type { Entry } from '#model/store/entry.ts';
-import type { DatabaseChange, JobRun, Run, Service } from '#model/core/generated.ts';
+import type { Assignment, DatabaseChange, JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { isSlow, mayAnswer } from '#plan/core/observed-instance.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { type Server, serverOf } from './records.ts';
@@ -31,7 +32,7 @@ export function nextOfUpgrade(context: PlanContext, at: Upgrading): Step {
   if (change.phase === 'settling') return settle(context, at);
   const begun = upgradeOf(entry.record, recordsIn(context.snapshot.tables.services));
   if (begun && mayHaveTakenWrites(context, change, begun)) return finish(context, at, begun, false);
-  if (begun) return change.phase === 'returning' ? stopJobs(context, at, begun) : followJobs(context, at, begun);
+  if (begun) return change.problem === undefined ? followJobs(context, at, begun) : stopAll(context, at, begun);
   if (change.phase === undefined || change.phase === 'stopping') return stopServer(context, at);
   const why = `the server no longer waits for its jobs. See: photoncloud-ctl why ${change.service}`;
   // The runs of a deleted job are stopped, and the server waits for their instances.
@@ -43,13 +44,22 @@ function hasNewVolume(run: Run | undefined, { load }: Upgrade): boolean {
   return run?.volumes?.some(({ source }) => source === load.run?.volumes?.[0]?.source) ?? false;
 }
 
-/** Checks whether the new version is ready, or may be ready unseen: on a lost node, before this leader, or when a user cancels. */
+function newAssignments({ assignments }: ClusterTables, begun: Upgrade): Assignment[] {
+  return recordsIn(assignments.get(begun.server.name)).filter(({ run }) => hasNewVolume(run, begun));
+}
+
+/** Checks whether clients can reach an instance. They need no sidecar for a port of the machine, and in a stack no passed health check. */
+function isReachable({ run }: Assignment, instance: ServiceInstance | undefined): boolean {
+  if (run?.publish || run?.host_port !== undefined || run?.network === 'host') return true;
+  return !!instance && (instance.state === 'ready' || isSlow(instance) || mayAnswer(instance) || instance.listening_ports !== undefined);
+}
+
+/** Checks whether the new version is reachable, or may be so unseen: on a lost node, before this leader, or when a user cancels. */
 function mayHaveTakenWrites({ nodes, snapshot }: PlanContext, change: DatabaseChange, begun: Upgrade): boolean {
   const { memory, monotonicMs, nowMs, tables } = snapshot;
-  const { name } = begun.server;
-  const assigned = recordsIn(tables.assignments.get(name)).filter(({ run }) => hasNewVolume(run, begun));
-  const isReady = (id: string): boolean => tables.instances.get(name)?.get(id)?.record.state === 'ready';
-  if (assigned.some(({ instance_id: id, node_id: node }) => isReady(id) || nodes.get(node).health !== 'alive')) return true;
+  const [assigned, instances] = [newAssignments(tables, begun), tables.instances.get(begun.server.name)];
+  if (assigned.some((one) => isReachable(one, instances?.get(one.instance_id)?.record) || nodes.get(one.node_id).health !== 'alive'))
+    return true;
   const loaded = recordsIn(tables.jobRuns.get(begun.load.name)).find(({ state }) => state === 'succeeded');
   const wasWatched = monotonicMs - memory.leaderSinceMs >= nowMs - (parseTimestamp(loaded?.ended_at ?? '') ?? 0);
   // A node that is cut off has its lease for a while, and may run the new version meanwhile.
@@ -139,15 +149,23 @@ function lastOutputOf({ reports }: ClusterTables, { run_id: id, service, tasks }
     : [];
 }
 
-/** Stops the jobs of an upgrade and waits until their runs have ended: two servers must never run on the previous volume. */
-function stopJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
-  const { jobRuns } = context.snapshot.tables;
+/**
+ * Stops the new version and the jobs, and waits for their end. A node that is cut off restarts the new version, and two servers must never
+ * run on the previous volume.
+ */
+function stopAll(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
+  const { change, entry } = at;
+  const { tables } = context.snapshot;
+  if (newAssignments(tables, begun).length > 0)
+    return entry.record.stopped
+      ? { change }
+      : { change: { ...change, phase: 'stopping' }, writes: [replace(entry, { ...entry.record, stopped: true })] };
   const active = [begun.dump, begun.load]
-    .flatMap(({ name }) => [...(jobRuns.get(name)?.values() ?? [])])
+    .flatMap(({ name }) => [...(tables.jobRuns.get(name)?.values() ?? [])])
     .filter(({ record }) => !hasEnded(record));
   if (active.length === 0) return finish(context, at, begun, true);
   const running = active.filter(({ record }) => record.desired !== 'stopped').slice(0, 20);
-  return { change: at.change, writes: running.map((run) => replace(run, { ...run.record, desired: 'stopped' })) };
+  return { change, writes: running.map((run) => replace(run, { ...run.record, desired: 'stopped' })) };
 }
 
 /** Deletes the jobs, and gives the server its final record. */
@@ -159,9 +177,12 @@ function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, beg
   const result = hasFailed
     ? { ...change, problem: `${problem?.slice(0, 600)}. ${back}` }
     : { ...succeeded, upgrade: { ...upgrade, previous_volume: previous } };
+  const final = afterUpgrade(begun, hasFailed);
+  // Only in this phase has the upgrade stopped the server, and not a user.
+  if (change.phase === 'stopping') delete final.stopped;
   return {
     ...waiting({ ...result, phase: 'settling' }, 'waiting for the server'),
-    writes: [replace(entry, afterUpgrade(begun, hasFailed)), ...jobsOfUpgrades(context, change).map(remove)],
+    writes: [replace(entry, final), ...jobsOfUpgrades(context, change).map(remove)],
   };
 }
 

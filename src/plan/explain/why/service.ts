@@ -22,7 +22,7 @@ import { followInstance } from './prediction.ts';
 import { grantLines } from './grant.ts';
 import { blockInstance, instanceLine, lastCrash, outputOfEvent } from './instance.ts';
 import { localNameStates, wildcardNote } from './local-names.ts';
-import { changeFailure, explainChange } from '#plan/databases/change.ts';
+import { changeFailure, describeChange } from '#plan/databases/change.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockStart, blockWaiting } from './placement.ts';
 import { blockRun, followRun, runLine } from './run.ts';
@@ -361,10 +361,9 @@ function isOf(clusterId: string, key: string, service: string): boolean {
 
 function explainDatabaseChange(why: Why, name: string): void {
   const change = why.tables.databaseChanges.get(name)?.record;
-  const failure = change && changeFailure(change, why.snapshot.nowMs);
+  if (!change) return;
+  const [failure, text] = [changeFailure(change, why.snapshot.nowMs), describeChange(change, why.snapshot.nowMs)];
   if (failure) why.block(`service ${name}`, { ...failure, since: change.since });
-  else if (change && change.outcome === undefined) {
-    why.answer.actual.push(explainChange(change).message);
-    why.follow(`the controller continues the ${change.upgrade ? 'upgrade' : 'rotation'}`, 'now');
-  }
+  if (text !== undefined) why.answer.actual.push(text);
+  if (change.outcome === undefined) why.follow(`the controller continues the ${change.upgrade ? 'upgrade' : 'rotation'}`, 'now');
 }

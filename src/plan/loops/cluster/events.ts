@@ -1,7 +1,15 @@
 // Events of a cluster: from each completed action of the controller, and from each new finding of a pass. `rows` has a row for every kind
 // of action; a row without events says why.
 // Guarantees: pure; the same action gives the same events; a subject has at most as many events as there are codes here.
-import type { CertificateAuthorities, IngressTable, Move, Node, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type {
+  CertificateAuthorities,
+  DatabaseChange,
+  IngressTable,
+  Move,
+  Node,
+  ServiceInstance,
+  ServiceStatus,
+} from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { explain, type Explained, explainReason, type ReasonCode } from '#model/explain/reasons.ts';
@@ -10,6 +18,7 @@ import { describeVersions } from '#plan/secrets/versions.ts';
 import type { ClusterAction, ClusterActionKind, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { caAuditEntries } from '#plan/certificates/ca-record.ts';
 import { conditionEvents, eventId, type EventKind, type EventNote, type ReportedProblem } from '#plan/core/event.ts';
+import { explainChange } from '#plan/databases/change.ts';
 import { explainMove } from '#plan/volumes/move-record.ts';
 import { missedEvents, runEvents } from '#plan/jobs/events.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -39,7 +48,11 @@ const rows: Record<ClusterActionKind, Row> = {
   rebalance_advance: { none: 'the instances and the moves of its steps have the events' },
   reboot_advance: { none: 'the drain, the loss and the return of each node have the events' },
   takeover_advance: { none: 'its record shows each phase, and its services have the events' },
-  database_advance: { none: 'its runs and rollouts have the events' },
+  database_advance: ({ action }) => {
+    const change = action.writes[0]?.record as DatabaseChange | undefined;
+    // Runs and rollouts have the events of its steps.
+    return change?.outcome ? [{ kind: 'service', id: change.service, ...explainChange(change) }] : [];
+  },
   job_schedule: runEvents,
   job_advance: (done) => [...withoutDigest(done), ...runEvents(done), ...madeInstances(done), ...deleted(done)],
   backup_start: { none: 'its end has an event' },

@@ -5,6 +5,7 @@ import type { Event } from '#model/core/generated.ts';
 import { keyOf, leaderKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
+import { expect, run } from '#cli/testing/people.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 
@@ -160,12 +161,31 @@ test('why gives the same answer for each way to name a record, and suggests the 
     [['wep'], /there is no service\/wep in cluster demo; did you mean web\?/],
     [['node/node-2'], /did you mean node-1\?/],
     [['instance/web-0-aaaaab'], /did you mean web-0-aaaaaa\?/],
-    [['job', 'backup', 'nightly'], /there is no job-run\/backup\/nightly/],
-    [['job-run/backup/nightly'], /there is no job-run\/backup\/nightly/],
+    [['job', 'backup', 'weekly'], /there is no job-run\/backup\/weekly/],
+    [['job-run/backup/weekly'], /there is no job-run\/backup\/weekly/],
+    [['cluster/dmeo'], /did you mean demo\?/],
+    [['policy/none'], /there is no policy\/none/],
   ] as const)
     await assert.rejects(ctl(context, 'why', ...args), message);
   for (const args of [['revision/web/x'], ['service/web/x'], ['job-run/x'], ['nothing/web'], ['service/']])
     await assert.rejects(ctl(context, 'why', ...args), (error) => error instanceof PhotonError && error.exitCode === 2, args.join());
+});
+
+test('why and events --for take each subject that events prints, even after its deletion', async () => {
+  const context = testContext();
+  await cluster(context);
+  await putAs(context, keyOf('demo', 'policy', 'broken'), '{}');
+  await tell(context, { kind: 'policy', id: 'broken', reason: 'invalid_record' });
+  await tell(context, { kind: 'cluster', id: 'demo', reason: 'uid_given' });
+  const rows = subjects(await expect(run(context, ['events']), 0));
+  assert.equal(rows.length, 7);
+  for (const [subject = '', reason = ''] of rows.map((row) => row.split(' '))) {
+    await expect(run(context, ['why', subject]), 0, new RegExp(`\nhistory .* ago +${reason}`, 's'));
+    await expect(run(context, ['events', '--for', subject]), 0, new RegExp(reason));
+  }
+  await expect(run(context, ['why', 'instance/shop-0-bbbbbb']), 0, /^instance\/shop-0-bbbbbb\nactual +it no longer exists\n/);
+  await expect(run(context, ['why', 'policy/broken']), 0, /invalid_record.*\n +do: .*edit policy broken/);
+  await expect(run(context, ['why', 'cluster/demo']), 0, /no_leader/);
 });
 
 test('why reports a cluster that does not exist', async () => {

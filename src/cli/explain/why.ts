@@ -72,7 +72,7 @@ function whenText(when: string, nowMs: number): string {
 }
 
 function eventText(event: Event, kind: string, id: string, nowMs: number): string {
-  const own = event.kind === kind && id.endsWith(event.id);
+  const own = event.kind === kind && id.replace('/', '.').endsWith(event.id);
   // The count covers all events with this reason; the message is that of the latest one.
   const count = event.count > 1 ? ` (${event.count} times), the last` : '';
   const cause = event.cause === undefined ? '' : ` [${event.cause}]`;

@@ -5,6 +5,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { measured_at, putVolumes } from '#ops/testing/volumes.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
+import { expect, run } from '#cli/testing/people.ts';
 
 async function cluster(): Promise<TestContext> {
   const context = testContext();
@@ -65,4 +66,13 @@ test('a deletion that takes long says what it waits for', async (t) => {
   t.mock.method(agents, 'deleteVolume', () => context.clock.advance(5000));
   assert.equal(await ctl({ ...context, openAgents: agents.openAgents }, 'volume', 'delete', 'old', '--force'), 0);
   assert.match(context.printed.err, /^waiting for the nodes/);
+});
+
+test('get and describe find the record of a volume by the name that volume list shows', async () => {
+  const context = testContext();
+  const record = { service: 'db', slot: '0', node_id: 'a', sources: ['data', '/srv/files'], created_at: '2026-01-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'volume', 'db', '0'), record);
+  for (const verb of ['get', 'describe'])
+    for (const name of ['data', '/srv/files', 'db', 'db/0']) await expect(run(context, [verb, 'volume', name]), 0, /\/srv\/files/);
+  await expect(run(context, ['get', 'volume', 'left']), 1, /there is no volume\/left .*volume show left/s);
 });

@@ -2,9 +2,9 @@
 import type { MTLSPolicy, ServiceStatus } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readEvents, subjectOfRecord } from './events.ts';
-import { listed, type ListedRecord, type Selection } from '#ops/records/get.ts';
-import { kindOf, parseIds } from '#ops/store/kinds.ts';
-import { findRecords, type Found, listKind, readOne, readRecord } from '#ops/store/read.ts';
+import { findNamed, listed, type ListedRecord, type Selection } from '#ops/records/get.ts';
+import { kindOf } from '#ops/store/kinds.ts';
+import { type Found, listKind, readOne, readRecord } from '#ops/store/read.ts';
 import { keyIdsOf, entryKindOf } from '#plan/core/entries.ts';
 
 /** One result of `describeRecords`. */
@@ -23,7 +23,7 @@ export interface Description extends ListedRecord {
 export async function describeRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Description[]> {
   const kind = kindOf(name);
   const found: Found[] = ids.length === 0 ? await listKind(context, kind) : [];
-  for (const id of ids) found.push(...(await findRecords(context, kind, parseIds(kind, id))).found);
+  for (const id of ids) found.push(...(await findNamed(context, kind, id)).found);
   const descriptions: Description[] = [];
   for (const one of found) {
     const status = kind === 'service' ? await readRecord(context, 'service-status', keyIdsOf(one)) : undefined;

@@ -35,8 +35,9 @@ export function parseSubject(clusterId: string, text: string): EventSubject {
   const [name = '', ...rest] = text.split('/');
   if (rest.length === 0 && name !== '' && findKind(name) === undefined) return { id: name };
   const kind = kindOf(name, '--for');
-  const subject = subjectOfRecord(clusterId, kind, rest.length > 0 ? parseIds(kind, rest.join('/')) : []);
-  if (subject && subject.id !== '' && (kind !== 'job-run' || rest.length === 2)) return subject;
+  const ids = rest.length === 0 || text === `cluster/${clusterId}` ? [] : parseIds(kind, rest.join('/'));
+  const subject = subjectOfRecord(clusterId, kind, ids);
+  if (subject && subject.id !== '' && (kind !== 'job-run' || ids.length === 2)) return subject;
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a subject of events`, {
     where: '--for',
     expected: `the name of a service, instance or node, or KIND/ID with one of the kinds ${eventKinds.join(', ')}; for a run of a job, job-run/SERVICE/RUN`,

@@ -1,6 +1,7 @@
 // Explains the desired and the actual state of a record, what blocks it, and what happens next. Uses the controller's planner.
 // Guarantees: changes nothing in the cluster.
 import { PhotonError } from '#model/core/errors.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -11,12 +12,12 @@ import type { Explanation, WhySubject } from '#plan/explain/why/parts.ts';
 import { explain } from '#plan/explain/why/why.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { inspectStore } from '#ops/store/inspect.ts';
-import { kindOf } from '#ops/store/kinds.ts';
+import { kindOf, parseIds } from '#ops/store/kinds.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 
 /**
- * Explains a service, instance, node or run, such as `web` or `node/node-1`. Throws `not_found`, and `invalid_argument` for a malformed
+ * Explains any subject of events, such as `web` or `node/node-1`. Throws `not_found`, and `invalid_argument` for a malformed
  * subject or if the cluster does not exist.
  * @role viewer for stacks
  */
@@ -36,27 +37,35 @@ export async function explainSubject(context: OpContext, input: { subject: strin
 }
 
 /**
- * Parses `service/web`, `web`; `instance/web-0-k3f9x2`, with or without its service; `node/node-1`;
- * `job-run/backup/nightly`.
+ * Parses `service/web`, `web`; `instance/web-0-k3f9x2`, with or without its service; `node/node-1`; `job-run/backup/nightly`; and each
+ * subject as `events` prints it.
  */
 function subjectOf(tables: ClusterTables, text: string): WhySubject {
   const [first = '', ...rest] = text.split('/');
   if (first === '' || rest.includes('')) throw unclear(text);
   if (rest.length === 0) return byName(tables, first);
   // `job/NAME` means the service, and `job/NAME/RUN` one of its runs.
-  const kind = first === 'job' ? (rest.length === 1 ? 'service' : 'job-run') : kindOf(first);
-  if (kind === 'instance') return instanceSubject(tables, rest, text);
-  if (kind === 'service' || kind === 'service-status' || kind === 'grant' || kind === 'node' || kind === 'liveness') {
-    if (rest.length !== 1) throw unclear(text);
-    return { kind: kind === 'node' || kind === 'liveness' ? 'node' : 'service', ids: rest };
-  }
-  if (kind !== 'job-run' || rest.length !== 2) throw unclear(text);
-  return { kind, ids: rest };
+  const named = first === 'job' && rest.length > 1 ? 'job-run' : kindOf(first);
+  if (named === 'instance') return instanceSubject(tables, rest, text);
+  const [kind, ids] = [subjectKinds[named], named === 'job-run' ? parseIds(named, rest.join('/')) : rest];
+  if (!kind || ids.length !== (kind === 'job-run' ? 2 : 1)) throw unclear(text);
+  return { kind, ids };
 }
+
+const subjectKinds: Partial<Record<Kind, WhySubject['kind']>> = {
+  service: 'service',
+  'service-status': 'service',
+  grant: 'service',
+  node: 'node',
+  liveness: 'node',
+  'job-run': 'job-run',
+  policy: 'policy',
+  cluster: 'cluster',
+};
 
 function unclear(text: string): PhotonError {
   return new PhotonError('invalid_argument', `${JSON.stringify(text)} can't be explained`, {
-    expected: 'SERVICE, service/ID, instance/ID, node/ID or job-run/SERVICE/RUN',
+    expected: 'SERVICE, service/ID, instance/ID, node/ID, job-run/SERVICE/RUN, policy/ID or cluster/ID',
   });
 }
 
@@ -86,6 +95,8 @@ function serviceOfInstance(tables: ClusterTables, id: string): string | undefine
 function missing(tables: ClusterTables, { kind, ids }: WhySubject): PhotonError {
   const names: Record<WhySubject['kind'], () => Iterable<string>> = {
     service: () => tables.services.keys(),
+    cluster: () => [tables.clusterId],
+    policy: () => tables.policies.keys(),
     node: () => tables.nodes.keys(),
     instance: () => [...tables.instances.values()].flatMap((row) => [...row.keys()]),
     'job-run': () => [...tables.jobRuns].flatMap(([service, row]) => [...row.keys()].map((id) => `${service}/${id}`)),

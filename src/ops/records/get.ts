@@ -1,11 +1,12 @@
 // Lists the records of a kind, valid or not.
+import { PhotonError } from '#model/core/errors.ts';
 import { idFields } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import type { UnknownField } from '#model/core/problem.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { isJobName, kindOf, parseIds } from '#ops/store/kinds.ts';
 import { checkExists, findRecords, type Found, listKind, printable } from '#ops/store/read.ts';
-import { keyAndRevisionOf, entryIn, entryKindOf, keyIdsOf } from '#plan/core/entries.ts';
+import { keyAndRevisionOf, entryIn, entryKindOf, keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /** `kind`: a name or alias of a kind. Each of `ids` is a whole id, or its first parts; without any, all records are selected. */
 export interface Selection {
@@ -70,18 +71,28 @@ export interface Listing {
  */
 export async function getRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Listing> {
   const kind = kindOf(name);
-  const selected = ids.length === 0 && idFields(kind).length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
-  if (selected.length === 0) {
+  if (ids.length === 0 && idFields(kind).length > 0) {
     const records = await listRecords(context, { kind: name });
     if (records.length === 0) await checkExists(context);
     return { kind, single: false, records };
   }
-  const records: ListedRecord[] = [];
-  let single = false;
-  for (const some of selected) {
-    const { found, one } = await findRecords(context, kind, some);
-    records.push(...found.map(listed));
-    single = one && selected.length === 1;
+  const selected = ids.length === 0 ? [await findRecords(context, kind, [])] : [];
+  for (const id of ids) selected.push(await findNamed(context, kind, id));
+  return {
+    kind,
+    single: selected.length === 1 && selected.every(({ one }) => one),
+    records: selected.flatMap(({ found }) => found.map(listed)),
+  };
+}
+
+/** Finds records as `findRecords` does, and those of a volume also by the name or the path that `volume list` shows. */
+export async function findNamed(context: OpContext, kind: Kind, text: string): Promise<{ found: Found[]; one: boolean }> {
+  try {
+    return await findRecords(context, kind, parseIds(kind, text));
+  } catch (thrown) {
+    if (kind !== 'volume' || !(thrown instanceof PhotonError) || !['not_found', 'invalid_argument'].includes(thrown.code)) throw thrown;
+    const found = (await listKind(context, kind)).filter((one) => recordIn(one)?.sources.includes(text));
+    if (found.length > 0) return { found, one: found.length === 1 };
+    throw new PhotonError(thrown.code, thrown.message, { next: `For a volume without a record: photoncloud-ctl volume show ${text}` });
   }
-  return { kind, single, records };
 }

@@ -89,7 +89,8 @@ export function writableKind(name: string, force: boolean | undefined, verb: 'wr
  * prints it: `node/node-1`.
  */
 export function parseIds(kind: Kind, argument: string): string[] {
-  const given = argument.split('/');
+  // Events name a run `SERVICE.RUN`.
+  const given = argument.split(kind === 'job-run' ? /[./]/ : '/');
   const fields = idFields(kind);
   const [first = '', ...rest] = given;
   const named = first === kind || (given.length > fields.length && findKind(first) === kind);

@@ -24,7 +24,7 @@ import { editCommand, releaseVolumeCommand, releaseCommand } from '#model/core/c
 
 /** `ids`: the names in the record's key. An instance has its service and id, a run its service and run. */
 export interface WhySubject {
-  kind: 'service' | 'instance' | 'node' | 'job-run';
+  kind: EventKind;
   ids: readonly string[];
 }
 

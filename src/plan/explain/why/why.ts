@@ -7,6 +7,8 @@ import type { Event } from '#model/core/generated.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { type ClusterPlan, planCluster } from '#plan/loops/cluster/cluster.ts';
+import { eventSubjectOf } from '#plan/loops/cluster/events.ts';
+import { sameJson } from '#model/core/json.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { eventId } from '#plan/core/event.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
@@ -21,13 +23,23 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { explainInstance } from './instance.ts';
 import { explainNode } from './node.ts';
-import { blockBroken, eventTimeMs, type Explanation, lastEvent, recordsOf, type Why, type WhyInput, type WhySubject } from './parts.ts';
+import {
+  blockBroken,
+  eventTimeMs,
+  type Explanation,
+  lastEvent,
+  recordsOf,
+  shortKey,
+  type Why,
+  type WhyInput,
+  type WhySubject,
+} from './parts.ts';
 import { explainRun } from './run.ts';
 import { explainService } from './service.ts';
 
 const mostHistory = 8;
 
-/** Answers `why` for a service, an instance, a node or a run; undefined if it has no record and nothing is left of it. */
+/** Answers `why` for a subject of events; undefined if neither a record nor an event is left of it. */
 export function explain(input: WhyInput, subject: WhySubject): Explanation | undefined {
   const why = begin(input);
   const [first = '', second = ''] = subject.ids;
@@ -36,10 +48,14 @@ export function explain(input: WhyInput, subject: WhySubject): Explanation | und
   if (subject.kind === 'service') found = explainService(why, first);
   else if (subject.kind === 'instance') found = explainInstance(why, first, second);
   else if (subject.kind === 'node') found = explainNode(why, first);
-  else found = explainRun(why, first, second);
-  if (!found) return undefined;
-  if (subject.kind !== 'node') explainMasterKey(why, first);
+  else if (subject.kind === 'job-run') found = explainRun(why, first, second);
+  else found = explainSettings(why, subject.kind, first);
   const { answer } = why;
+  const about = { kind: subject.kind, id: subject.ids.filter((id) => id !== '').join('/') };
+  const history = historyOf(input.events, subject);
+  if (!found && history.length === 0) return undefined;
+  if (!found) return { ...about, desired: [], actual: ['it no longer exists'], blocked: [], next: [], history };
+  if (subject.kind !== 'node') explainMasterKey(why, first);
   if (answer.blocked.some(({ reason }) => reason === 'mass_loss')) {
     const { node_grace_s: graceS } = timingsOf(why.tables.meta?.record);
     why.follow(
@@ -53,7 +69,7 @@ export function explain(input: WhyInput, subject: WhySubject): Explanation | und
       when: 'now',
     });
   }
-  return { kind: subject.kind, id: subject.ids.join('/'), ...answer, history: historyOf(input.events, subject) };
+  return { ...about, ...answer, history };
 }
 
 function begin(input: WhyInput): Why {
@@ -110,6 +126,23 @@ function explainCluster(why: Why): void {
     why.block('the cluster', explainCode('no_leader', last > 0 ? { last: timestamp(last) } : {}));
   }
   if (brokenMeta && !misfit) blockBroken(why, 'the cluster', brokenMeta, editCommand('cluster'));
+}
+
+/** Adds the cluster or a policy to the answer, with the invalid records whose events it has; false if it does not exist. */
+function explainSettings(why: Why, kind: 'cluster' | 'policy', id: string): boolean {
+  const { answer, leader, plan, tables } = why;
+  const broken = [...tables.invalid.values()].filter(({ key }) => sameJson(eventSubjectOf(tables.clusterId, key), { kind, id }));
+  for (const one of broken.filter((other) => other.kind !== 'cluster'))
+    blockBroken(why, shortKey(why, one.key), one, editCommand(one.kind, ...Object.values(one.ids)));
+  if (kind === 'policy') {
+    const { source_service: source, target_service: target } = tables.policies.get(id)?.record ?? {};
+    if (source !== undefined) answer.desired.push(`a policy for calls from ${source} to ${target}`);
+    return source !== undefined || broken.length > 0;
+  }
+  answer.desired.push('a leading controller, and a store that takes writes. For services and nodes: photoncloud-ctl status');
+  answer.actual.push(`${leader ?? 'no controller'} leads`);
+  if (plan.massLoss) why.block('the cluster', explainCode('mass_loss', { nodes: plan.lostCount }));
+  return id === tables.clusterId && (tables.meta !== undefined || broken.length > 0);
 }
 
 /** Adds a sealed or lost master key to the answer. Even a service without secrets can wait for it, such as for a registry login. */

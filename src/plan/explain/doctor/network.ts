@@ -58,7 +58,7 @@ function rulesTrouble(isolation: MachineFacts['isolation']): Trouble | undefined
   return state === 'on' ? undefined : troubleOf(reasonOf('isolation_off', { problem: problems[state] }));
 }
 
-/** Adds a known cause to a problem, whose own advice only guesses that another firewall is in the way. */
+/** Adds a known cause to a problem, whose own advice only guesses that another firewall blocks the packets. */
 function withCause(cause: Trouble | undefined, trouble: Trouble): Trouble {
   return cause ? { ...trouble, message: `${trouble.message}: ${cause.message}`, advice: cause.advice } : trouble;
 }

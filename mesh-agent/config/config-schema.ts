@@ -1,5 +1,5 @@
 // JSON Schema of a service's configuration file, the source of config-validator.ts.
-import { type ConfigSchema, listenAddress } from '#platform/config.ts';
+import { type ConfigSchema, credentialKeys, listenAddress } from '#platform/config.ts';
 
 const protocol = { enum: ['http', 'grpc', 'tcp'], default: 'tcp' } as const;
 const port = { type: 'integer', minimum: 1, maximum: 65_535 } as const;
@@ -98,11 +98,7 @@ export const schema: ConfigSchema = {
           anyOf: [endpoint, { type: 'array', minItems: 1, items: endpoint }],
           description: `${endpoint.description}, or a list`,
         },
-        ca_file: text,
-        cert_file: text,
-        key_file: text,
-        username: text,
-        password_file: text,
+        ...credentialKeys,
       },
       ['cluster_id', 'environment', 'chainfire_endpoint'],
     ),

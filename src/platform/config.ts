@@ -33,6 +33,9 @@ export function section<const P extends Record<string, object>>(properties: P, r
   return { type: 'object', additionalProperties: false, properties, ...(required ? { required } : { default: {} }) } as const;
 }
 
+/** The keys of `[cluster]` with the credentials for the store. */
+export const credentialKeys = { ca_file: text, cert_file: text, key_file: text, username: text, password_file: text } as const;
+
 /** `[cluster]`: how to reach the store. */
 export const clusterSection = {
   type: 'object',
@@ -46,11 +49,7 @@ export const clusterSection = {
       minItems: 1,
       items: { type: 'string', pattern: '^https?://[^/]+:[0-9]{1,5}$', description: 'http://HOST:PORT or https://HOST:PORT' },
     },
-    ca_file: text,
-    cert_file: text,
-    key_file: text,
-    username: text,
-    password_file: text,
+    ...credentialKeys,
   },
 } as const;
 

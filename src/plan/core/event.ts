@@ -1,23 +1,14 @@
 // The content of an event before it is counted and saved, and the events of conditions that begin or end.
-import type { Event, ReasonDetails } from '#model/core/generated.ts';
+import type { Event } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 
 export type EventKind = Event['kind'];
 
-/** `id` is one segment of a key; see eventId. */
-export interface EventNote {
-  kind: EventKind;
-  id: string;
-  /** Another service that the event concerns: it is listed among that service's events too. */
-  service?: string;
-  /** Code in snake_case. A subject has at most one event per code. */
-  reason: string;
-  details?: ReasonDetails;
-  /** For the operator. */
-  message: string;
-  /** What led to it. */
-  cause?: string;
-}
+/**
+ * `id` is one segment of a key; see eventId. `service`: another service among whose events it is listed. A subject has at most one event
+ * for each `reason`.
+ */
+export type EventNote = Pick<Event, 'kind' | 'id' | 'service' | 'reason' | 'details' | 'message' | 'cause'>;
 
 /** Returns the id for an event's subject: the last part of the subject's own id, which is unique except for job runs. */
 export function eventId(kind: EventKind, ids: readonly string[]): string {

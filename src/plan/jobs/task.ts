@@ -13,7 +13,7 @@ import { type Placement, Placer } from '#plan/placement/placer.ts';
 import { type Home, joinedHomeOf } from '#plan/placement/joins.ts';
 import { holdOn, serviceStoppedBy } from '#plan/volumes/holds.ts';
 import { sharedHomeOf, whyNoNodeForData } from '#plan/volumes/placement.ts';
-import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
+import { managedAssignment, type OwnPorts, startingOn, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
 import { type InstanceSpec, revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
@@ -200,16 +200,9 @@ function endingRun(run: Run): Run {
 }
 
 function instanceOf({ pass, run }: Step, task: Task, use: NodeUse, ports: OwnPorts): ServiceInstance {
-  const version = pass.service.metadata?.['version'];
   return {
     instance_id: task.instance_id ?? '',
-    service: run.service,
-    node_id: use.view.id,
-    ip: use.node.ip,
-    ...ports,
-    state: 'starting',
-    ...(version !== undefined && { version }),
-    registered_at: timestamp(pass.context.snapshot.nowMs),
+    ...startingOn(use, ports, pass.service, pass.context.snapshot.nowMs),
     slot: task.index,
     ...(run.revision !== undefined && { revision: run.revision }),
     desired: 'running',

@@ -20,7 +20,7 @@ import { disksOf } from '#plan/volumes/pools.ts';
 import { concerns } from '#plan/volumes/move-record.ts';
 import { type Home, joinedHomeOf } from '#plan/placement/joins.ts';
 import type { BlockedSlot } from '#plan/core/cluster/status.ts';
-import { managedAssignment, type OwnPorts, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
+import { managedAssignment, type OwnPorts, startingOn, takePorts, withLocalPorts } from '#plan/apps/services/assignments.ts';
 import type { Budget } from './budget.ts';
 import { deletionOf } from '#plan/apps/services/ending.ts';
 import { exists, type InstanceView, newInstanceId } from '#plan/apps/instances/instance-views.ts';
@@ -367,16 +367,9 @@ function portsFreeAt({ snapshot }: PlanContext): number | undefined {
 function create(managed: ManagedService, slot: number, { ports, use }: Place, { gone, pinned }: Previous, reason: string): void {
   const { context, decision, service } = managed;
   const { target } = decision;
-  const version = service.metadata?.['version'];
   const instance: ServiceInstance = {
     instance_id: newInstanceId(context, service.name, slot, target.revision),
-    service: service.name,
-    node_id: use.view.id,
-    ip: use.node.ip,
-    ...ports,
-    state: 'starting',
-    ...(version !== undefined && { version }),
-    registered_at: timestamp(context.snapshot.nowMs),
+    ...startingOn(use, ports, service, context.snapshot.nowMs),
     slot,
     revision: target.revision,
     desired: 'running',

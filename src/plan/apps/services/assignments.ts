@@ -11,6 +11,7 @@ import { calledProtocolOf, extraPortsOf, fixedPortsOf, type PortsSpec, type Reso
 import { meshModeOf } from '#model/network/defaults.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, InstancePort, Run, Service, ServiceInstance } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { sameJson } from '#model/core/json.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
@@ -89,6 +90,13 @@ export function appAddressOf(use: Pick<NodeUse, 'node'>, meshMode: 'agent' | 'no
 
 /** Resolves the `run` that all new instances of a revision share. */
 const runOfNew = oncePer(({ service, spec }: InstanceSpec) => resolveRun(withVersionsOf(spec.run, service.run)));
+
+/** Returns the fields that each new instance of a service or a job gets from its place. */
+export function startingOn(use: NodeUse, ports: OwnPorts, { metadata, name }: Service, nowMs: number) {
+  const version = metadata?.['version'];
+  const place = { service: name, node_id: use.view.id, ip: use.node.ip, ...ports };
+  return { ...place, state: 'starting', ...(version !== undefined && { version }), registered_at: timestamp(nowMs) } as const;
+}
 
 /** Returns the managed assignment of a new instance that has its node, ports, slot and revision. */
 export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: ServiceInstance): Assignment {

@@ -80,14 +80,7 @@ export function runSpecWritesOf(actions: readonly ClusterAction[]): RecordWrite[
 }
 
 /** One audited action, successful or refused. */
-export interface Act {
-  actor: string;
-  action: string;
-  subject: string;
-  result: 'done' | 'refused';
-  reason?: string;
-  /** Number of equal actions that this record sums up; absent means one. */
-  count?: number;
+export interface Act extends Pick<AuditRecord, 'actor' | 'action' | 'subject' | 'result' | 'reason' | 'count'> {
   /** Of a record, by its author. */
   changed?: AuditedChanges;
 }

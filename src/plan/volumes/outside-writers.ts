@@ -1,4 +1,4 @@
-// Checks what agents report of data to which a container outside of the cluster writes. Pure, and part of the dashboard's bundle.
+// Describes data to which a container outside of the cluster writes, and checks what agents report of such data. Pure.
 import { isMachineFile } from '#model/volumes/mounts.ts';
 import type { OldContainer } from '#model/stacks/takeover.ts';
 import { isObject } from '#model/core/json.ts';

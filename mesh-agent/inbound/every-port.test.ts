@@ -117,7 +117,11 @@ test('with mTLS each port answers for itself, and a policy refuses callers at ea
   );
   await eachPortAnswers();
   await echoed(await udpClient(), Buffer.from('secured'));
+  // The refusal of a caller without networks would wait for them.
+  await mesh.address('127.211.0.12', 'front', { stack: 'edge' });
   await mesh.access('closed', '*', 'shop-mq', 'deny');
   await waitFor('the caller to be refused', async () => /ECONNRESET/.test(await call('shop-mq', ports.queue)));
+  await echoed(await udpClient(), Buffer.from('on the same network'));
+  await mesh.access('pair', 'shop-web', 'shop-mq', 'deny');
   await waitFor('the connections of UDP clients to end', () => udpConnections() === 0);
 });

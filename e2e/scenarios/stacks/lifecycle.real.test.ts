@@ -46,13 +46,22 @@ test('a stack is ready if a check calls the service that depends on it, and a se
   assert.deepEqual([setup?.state, setup?.restarts], ['completed', undefined]);
 });
 
+test('a global service runs on each node, and leaves a drained one', async () => {
+  const { cluster } = scene;
+  const deployed = await deploy('all', { agent: { ...server, stop_grace_period: '0s', deploy: { mode: 'global' } } });
+  assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
+  const nodes = async (): Promise<string[]> => (await instances(cluster, 'all-agent')).map(({ node_id: id }) => id).sort();
+  const [first = '', second] = cluster.agents.map(({ nodeId }) => nodeId);
+  assert.deepEqual(await nodes(), [first, second]);
+  const drained = await cluster.ctl(['node', 'drain', first, '--wait=300s']);
+  assert.equal(drained.code, 0, drained.stdout + drained.stderr);
+  assert.deepEqual(await nodes(), [second]);
+});
+
+// After the drain, which the data and the failed instances of these stacks would delay.
 const sh = (script: string): { command: string[] } => ({ command: ['/busybox', 'sh', '-ec', script] });
 
-/** A later test drains a node, which an instance with data, or one that never gets ready, would prevent. */
-const remove = (stack: string): Promise<unknown> => scene.cluster.ctl(['stack', 'delete', stack, '--force', '--wait=300s']);
-
-test('pre_start runs while the service is stopped, and post_start before its dependents start', async (t) => {
-  t.after(() => remove('hooks'));
+test('pre_start runs while the service is stopped, and post_start before its dependents start', async () => {
   const serves = 'echo start >>/data/log; trap "echo stop >>/data/log; exit" TERM; /busybox httpd -f -p 8080 -h /data & wait';
   const web = { ...server, ...sh(serves), volumes: ['/data'], pre_start: [sh('echo pre $$VERSION >>/data/log')] };
   const waits = 'until /busybox wget -qO- http://127.0.0.1:8080/log; do /busybox sleep 0.1; done';
@@ -67,26 +76,12 @@ test('pre_start runs while the service is stopped, and post_start before its dep
   assert.equal(read.stdout, 'pre 1\nstart\npost 1\nstop\npre 2\nstart\npost 2\n', read.stderr);
 });
 
-test('a failed hook ends the wait with its output', async (t) => {
+test('a failed hook ends the wait with its output', async () => {
   for (const key of ['pre_start', 'post_start']) {
-    const stack = key.replace('_', '-');
-    t.after(() => remove(stack));
-    const deployed = await deploy(stack, { web: { ...server, [key]: [sh('echo no such table; exit 3')] } });
+    const deployed = await deploy(key.replace('_', '-'), { web: { ...server, [key]: [sh('echo no such table; exit 3')] } });
     assert.equal(deployed.code, 1, deployed.stdout + deployed.stderr);
     assert.match(deployed.stdout + deployed.stderr, /exited with code 3.*no such table/s);
   }
-});
-
-test('a global service runs on each node, and leaves a drained one', async () => {
-  const { cluster } = scene;
-  const deployed = await deploy('all', { agent: { ...server, stop_grace_period: '0s', deploy: { mode: 'global' } } });
-  assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
-  const nodes = async (): Promise<string[]> => (await instances(cluster, 'all-agent')).map(({ node_id: id }) => id).sort();
-  const [first = '', second] = cluster.agents.map(({ nodeId }) => nodeId);
-  assert.deepEqual(await nodes(), [first, second]);
-  const drained = await cluster.ctl(['node', 'drain', first, '--wait=300s']);
-  assert.equal(drained.code, 0, drained.stdout + drained.stderr);
-  assert.deepEqual(await nodes(), [second]);
 });
 
 test('a service with restart "no" that fails ends the wait with its exit code', async () => {

@@ -48,7 +48,7 @@ async function exits(expected: number, line: string): Promise<string> {
 }
 
 function oldContainers(): Promise<string> {
-  const format = '{{.Name}} {{.State.Running}} {{.HostConfig.RestartPolicy}} {{.Id}}';
+  const format = '{{.Name}} {{.State.Running}} {{.HostConfig.RestartPolicy.Name}} {{.HostConfig.RestartPolicy.MaximumRetryCount}} {{.Id}}';
   return must(`docker inspect --format '${format}' $(docker-compose ps --all --quiet) | sort`);
 }
 
@@ -133,7 +133,7 @@ test('a takeover continues without its command and after a restart of the agent,
 test('after a reboot, only the stack runs', async () => {
   await cluster.first.reboot();
   await assertNoRowIsLost();
-  assert.deepEqual((await oldContainers()).match(/\.taken-over false \{no 0\}/g)?.length, 3);
+  assert.deepEqual((await oldContainers()).match(/\.taken-over false no 0 /g)?.length, 3);
   await waitFor('the stack', async () => /^shop +3\/3 +ready$/m.test((await cluster.admin.ctl(['stack', 'list'])).stdout));
 });
 
@@ -149,7 +149,7 @@ test('after a hand-back, the old containers run as before, with the rows and fil
 
 test('uninstall --purge keeps the volumes that Docker Compose has created or uses', async () => {
   await exits(0, `${deploy} --take-over ${wait}`);
-  const app = { image: busyboxImage, expose: [8080], volumes: ['used:/used'] };
+  const app = { image: busyboxImage, expose: [8080], volumes: ['used:/used'], deploy: { placement: { constraints: ['node.id==node-1'] } } };
   await cluster.first.write('/srv/blog/compose.yaml', JSON.stringify({ services: { app }, volumes: { used: {} } }));
   await must(
     `cd /srv/blog; photoncloud-ctl stack deploy blog ${wait}; photoncloud-ctl stack delete blog --force ${wait}; docker-compose create`,

@@ -90,13 +90,13 @@ export async function* findOldProject(
   const title = `Docker Compose has ${count(containers.length, 'container')} of the project ${containers[0]?.project} on ${node.node_id}`;
   yield { type: 'note', message: `${title}:` };
   for (const { image, is_running: isRunning, name, written } of containers) {
-    const data = written.map(({ source, target }) => `${source} at ${target}`);
+    const data = written.map(({ source, target }) => `${source} at ${target}`).sort();
     yield { type: 'note', message: `  ${name}: ${[isRunning ? 'running' : 'stopped', image, ...data].join(', ')}` };
   }
   if (!isAsked)
     throw refusal(
       `Docker Compose runs the project in ${project.directory}`,
-      `To replace its containers and keep their data, add --take-over. To run a copy beside them, choose another name for the stack, and add ${ignoring(found)}`,
+      `To replace its containers and keep their data, add --take-over. To run a copy beside them, deploy from another directory, with another name for the stack and ${ignoring(found)}`,
     );
   checkProject({ node, containers }, facts, await readRecords(context, 'takeover'));
   const { sources } = searchFor({ ...facts, dataOn: [node.node_id] });

@@ -86,7 +86,10 @@ test('without a record, a grant or a usable node, the takeover ends and has stop
   cordoned.put('node', { ...(cordoned.node('a') ?? assert.fail()), intent: 'cordoned' });
   const phases = [interrupted.after(300, db), ungranted.after(0, privileged), cordoned.after(300, db, web)];
   assert.deepEqual(phases, ['returned', 'returned', 'returned']);
-  assert.match([interrupted, ungranted, cordoned].map((one) => one.takeover.problem).join(), /has not written.*grant_missing.*cordoned/);
+  assert.match(
+    [interrupted, ungranted, cordoned].map((one) => one.takeover.problem).join(),
+    /waiting for its record.*grant_missing.*cordoned/,
+  );
   for (const { tables, tasks } of [interrupted, ungranted, cordoned]) assert.deepEqual([tasks, tables.services.size], [['hand_back'], 0]);
 });
 

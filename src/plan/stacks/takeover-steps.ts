@@ -131,7 +131,7 @@ function prepare(context: PlanContext, takeover: Takeover): Step {
   const [first, ...others] = Object.entries(takeover.services).flatMap(([name, revision]): Row[] => {
     const entry = services.get(name);
     const waiting = (text: string): Row[] => [{ name, state: 'waiting', text }];
-    if (!entry || revisionOfStored(entry.record) !== revision) return waiting('the command has not written its record');
+    if (!entry || revisionOfStored(entry.record) !== revision) return waiting('waiting for its record');
     if ((statuses.get(name)?.record.observed_mod_revision ?? 0) < entry.modRevision) return waiting('waiting for a controller');
     const progress = progressOfEntry(context, entry);
     if (progress.state === 'failed') return [{ name, ...progress }];

@@ -76,7 +76,7 @@ test('without the option, a project that runs in the directory is listed and ref
   await assert.rejects(deploy(), { code: 'invalid_argument', next: /add --take-over/ });
   await assert.rejects(deploy({ machine: 'b', dataOn: ['a'] }), { next: /add --take-over/ });
   const { events } = await collect(diffStack(context, inputOf({ takeOver })));
-  assert.match(JSON.stringify(events), /db-1: running, postgres:17, my_shop_data at \/data/);
+  assert.match(JSON.stringify(events), /db-1: running, postgres:17, f{64} at \/cache, my_shop_data at \/data/);
   assert.deepEqual([await readRecords(context, 'takeover'), await readRecords(context, 'service')], [[], []]);
 });
 

@@ -2,7 +2,7 @@
 // before and after the cluster gets its WireGuard network; then attacks. The compose files are in addresses/.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { copyProgram } from '#e2e/harness/images.ts';
@@ -40,23 +40,24 @@ interface Runner {
 const wait = `--wait=${patienceMs / 1000}s`;
 const compose: Runner = {
   name: 'under Docker Compose',
-  up: (project) => `docker-compose -p ${project} -f ${project}.yaml up --detach`,
-  down: (project) => `docker-compose -p ${project} down --timeout 0`,
+  up: () => 'docker-compose up --detach',
+  down: () => 'docker-compose down --timeout 0',
   label: (_, service) => `com.docker.compose.service=${service}`,
 };
 const stack: Runner = {
   name: 'as a stack',
-  up: (project) => `photoncloud-ctl stack deploy ${project} -f ${project}.yaml --allow-host-access ${wait}`,
+  up: (project) => `photoncloud-ctl stack deploy ${project} --allow-host-access ${wait}`,
   down: (project) => `photoncloud-ctl stack delete ${project} --force`,
   label: (project, service) => `photoncloud.service=${project}-${service}`,
 };
 
-const directory = '/srv/addresses';
 const here = (...path: string[]): string => join(import.meta.dirname, ...path);
 /** What `peer` prints if a call fails at once. */
 const refused = /^(Connection refused|Connection reset by peer|Host is unreachable)$/;
 
 let cluster: InstalledCluster;
+/** Each removes a project of the current test. */
+const stops: (() => Promise<unknown>)[] = [];
 let deployer: Person;
 let near: Machine;
 let far: Machine;
@@ -65,24 +66,31 @@ let shop: Record<'client' | 'friend' | 'server' | 'vault', Container>;
 before(async () => {
   cluster = await installCluster({ name: 'addresses', machines: [{}, {}] });
   [near, far] = [cluster.first, cluster.machine(2)];
-  for (const name of readdirSync(here('addresses'))) await near.write(`${directory}/${name}`, readFileSync(here('addresses', name)));
+  for (const name of ['blog', 'nginx', 'sentinel', 'shop', 'thief', 'traefik'])
+    await near.write(`/srv/${name}/compose.yaml`, readFileSync(here('addresses', `${name}.yaml`)));
+  await near.write('/srv/nginx/nginx.conf', readFileSync(here('addresses/nginx.conf')));
   await near.write('/usr/local/bin/docker-compose', readFileSync(condaProgram('docker-compose')), 0o755);
-  [deployer] = await Promise.all([cluster.addPerson('deployer'), addImage(), addTraefikImage()]);
-  await inDirectory(stack.up('shop'));
+  [deployer] = await Promise.all([cluster.addPerson('deployer'), addImage().then(addTraefikImage)]);
+  await inProject('shop', stack.up('shop'));
   const find = (service: string): Promise<Container> => containerOf(stack, 'shop', service);
   shop = { client: await find('client'), friend: await find('friend'), server: await find('server'), vault: await find('vault') };
 });
 afterEach(async (t) => {
   await cluster?.explainFailure(t);
-  if (!cluster || ('passed' in t && t.passed)) return;
+  if (cluster && 'passed' in t && !t.passed) await keepState(t.name);
+  for (const stop of stops.splice(0).reverse()) await stop();
+});
+after(() => cluster?.stop());
+
+/** Writes the network of each machine, and the logs of its containers, beside the kept journals. */
+async function keepState(name: string): Promise<void> {
   const logs = 'for id in $(docker ps -aq); do docker inspect -f {{.Name}} $id; docker logs --tail 30 $id; done 2>&1';
   mkdirSync(join(keptLogs, 'addresses'), { recursive: true });
   for (const machine of cluster.machines) {
     const { stdout } = await machine.run(`ip route; ip rule; wg; nft list ruleset; conntrack -L; ${logs}`);
-    writeFileSync(join(keptLogs, 'addresses', `${machine.name} after ${t.name.slice(0, 80)}.log`), stdout);
+    writeFileSync(join(keptLogs, 'addresses', `${machine.name} after ${name.slice(0, 80)}.log`), stdout);
   }
-});
-after(() => cluster?.stop());
+}
 
 async function addImage(): Promise<void> {
   const root = await ownDirectory('run');
@@ -100,27 +108,24 @@ async function addImage(): Promise<void> {
 
 async function addTraefikImage(): Promise<void> {
   await copyTo(near, condaProgram('traefik'), '/tmp/traefik');
-  await near.must(
-    `cd /tmp; chmod +x traefik; tar -c traefik | docker import -c 'ENTRYPOINT ["/traefik"]' - localhost/traefik:1; rm traefik`,
-  );
+  await near.must(`chmod +x /tmp/traefik; id=$(docker create localhost/addresses:1); docker cp /tmp/traefik $id:/
+    docker commit --change 'ENTRYPOINT ["/traefik"]' $id localhost/traefik:1; docker rm $id; rm /tmp/traefik`);
 }
 
-function inDirectory(line: string, variables = 'PRIMARY=node-1 UNUSED=node-2'): Promise<string> {
+function inProject(project: string, line: string, variables = 'PRIMARY=node-1 UNUSED=node-2'): Promise<string> {
   const settings = `PHOTONCLOUD_CONFIG=/etc/photoncloud/config.toml PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s NODE_COMPILE_CACHE=~/.cache/node`;
-  return near.must(`cd ${directory}; export ${variables} ${settings}; ${line}`);
+  return near.must(`cd /srv/${project}; export ${variables} ${settings}; ${line}`);
 }
 
 async function deployAsDeployer(project: string): Promise<void> {
-  const { code, stderr, stdout } = await deployer.ctl(['stack', 'deploy', project, `-f${directory}/${project}.yaml`, wait]);
+  const { code, stderr, stdout } = await deployer.ctl(['stack', 'deploy', project, `-f/srv/${project}/compose.yaml`, wait]);
   assert.equal(code, 0, stdout + stderr);
 }
 
-/** Runs a check while these projects run. */
-async function whileUp(runner: Runner, projects: string[], check: () => Promise<void>, variables?: string): Promise<void> {
-  for (const project of projects) await inDirectory(runner.up(project), variables);
-  await check();
-  // After a failure the containers stay, for their logs.
-  for (const project of projects.toReversed()) await inDirectory(runner.down(project), variables);
+/** Starts a project until the end of the test. */
+async function up(runner: Runner, project: string, variables?: string): Promise<void> {
+  stops.push(() => inProject(project, runner.down(project), variables));
+  await inProject(project, runner.up(project), variables);
 }
 
 async function containersOf(runner: Runner, project: string, service: string): Promise<Container[]> {
@@ -186,20 +191,23 @@ test('without WireGuard, a call to an address on another machine fails at once, 
 
 for (const runner of [compose, stack])
   describe(runner.name, () => {
-    test('Traefik reaches the apps of another project by their labels, and they see its address', () =>
-      whileUp(runner, ['traefik', 'blog'], async () => {
-        const { address } = await containerOf(runner, 'traefik', 'traefik');
-        for (const host of ['web.example', 'wiki.example'])
-          await becomes(host, () => far.must(`curl -sS -m 5 -H 'Host: ${host}' ${near.ip}:8001/cgi-bin/caller`), `${address}\n`);
-      }));
+    test('Traefik reaches the apps of another project by their labels, and they see its address', async () => {
+      for (const project of ['traefik', 'blog']) await up(runner, project);
+      const { address } = await containerOf(runner, 'traefik', 'traefik');
+      for (const host of ['web.example', 'wiki.example'])
+        await becomes(host, () => far.must(`curl -sS -m 5 -H 'Host: ${host}' ${near.ip}:8001/cgi-bin/caller`), `${address}\n`);
+    });
 
-    test('nginx finds a service with the resolver 127.0.0.11, and the service sees its address', () =>
-      whileUp(runner, ['nginx'], async () => {
-        const { address } = await containerOf(runner, 'nginx', 'nginx');
-        await becomes('the answer', () => far.must(`curl -sS -m 5 ${near.ip}:8002/cgi-bin/caller`), `${address}\n`);
-      }));
+    test('nginx finds a service with the resolver 127.0.0.11, and the service sees its address', async () => {
+      await up(runner, 'nginx');
+      const { address } = await containerOf(runner, 'nginx', 'nginx');
+      await becomes('the answer', () => far.must(`curl -sS -m 5 ${near.ip}:8002/cgi-bin/caller`), `${address}\n`);
+    });
 
-    test('Redis Sentinel fails over', () => whileUp(runner, ['sentinel'], () => failOver(runner, 'sentinel')));
+    test('Redis Sentinel fails over', async () => {
+      await up(runner, 'sentinel');
+      await failOver(runner, 'sentinel');
+    });
   });
 
 test('why reports the call to another machine, with both remedies', async () => {
@@ -227,11 +235,15 @@ describe('with WireGuard', () => {
   });
   const isRouted = (host: string): Promise<void> => becomes(`a call to ${host}`, () => call(shop.client, host), shop.client.address);
   let started: string[];
+  let mesh: Record<'far' | 'near', string>;
 
   before(async () => {
     started = await starts();
-    await inDirectory('photoncloud-ctl network enable');
+    await ctl('network', 'enable', wait);
     for (const host of [shop.server.address, 'server']) await isRouted(host);
+    const inMesh = async (machine: Machine): Promise<string> =>
+      /inet ([\d.]+)/.exec(await machine.must('ip address show photoncloud0'))?.[1] ?? '';
+    mesh = { near: await inMesh(near), far: await inMesh(far) };
   });
 
   test('a new port answers at once over TCP and UDP, by address and by name, in both directions, and sees the caller', async () => {
@@ -266,12 +278,15 @@ describe('with WireGuard', () => {
   });
 
   test('Redis Sentinel fails over to another machine', async () => {
-    await near.must(`cp ${directory}/{sentinel,spread}.yaml`);
-    const check = async (): Promise<void> => {
-      assert.equal(new Set((await containersOf(stack, 'spread', 'sentinel')).map(({ machine }) => machine)).size, 2);
-      await failOver(stack, 'spread');
-    };
-    await whileUp(stack, ['spread'], check, 'PRIMARY=node-2 UNUSED=none');
+    await near.must('cp -r /srv/sentinel /srv/spread');
+    await up(stack, 'spread', 'PRIMARY=node-2 UNUSED=none');
+    assert.equal(new Set((await containersOf(stack, 'spread', 'sentinel')).map(({ machine }) => machine)).size, 2);
+    await failOver(stack, 'spread');
+  });
+
+  test('no container has restarted, and the report of the failed call has ended', async () => {
+    assert.deepEqual(await starts(), started);
+    await waitFor('the end of the report', async () => !(await ctl('why', 'shop-client')).includes('call_unrouted'));
   });
 
   test('a policy that denies, and a strict one, end an idle connection, and close the address', async (t) => {
@@ -293,11 +308,6 @@ describe('with WireGuard', () => {
     await becomes('a call through the sidecars', () => call(client, 'server'), server.gateway);
   });
 
-  test('no container has restarted, and the report of the failed call has ended', async () => {
-    assert.deepEqual(await starts(), started);
-    await waitFor('the end of the report', async () => !(await ctl('why', 'shop-client')).includes('call_unrouted'));
-  });
-
   const tcp = (source: string, target: string, port = 5000): Opening => ({ protocol: 'tcp', source, target, port });
   const udp = (source: string, target: string, port = 5000): Opening => ({ protocol: 'udp', source, target, port });
   let firstPort = 1000;
@@ -316,7 +326,7 @@ describe('with WireGuard', () => {
     );
     await send([...Object.values(attacks), honest].map((opening, at) => openingFrame(link, opening, first + at)).join(' '));
     const seenOn = (machine: Machine): Promise<string[]> =>
-      machine.waitFor('the honest frame', async () => {
+      waitFor(`the honest frame on ${machine.name}`, async () => {
         const ports = (await machine.must(`nft list set ${table} ports`)).match(/\b\d+/g)?.map((port) => Number(port) - first) ?? [];
         return ports.includes(names.length) && names.filter((_, at) => ports.includes(at));
       });
@@ -346,8 +356,8 @@ describe('with WireGuard', () => {
         'as its gateway to server': tcp(thief.gateway, server.address),
         'as the gateway of server': tcp(server.gateway, server.address, 8080),
         'as client to its partner': udp(client.address, partner.address),
-        'as a node to server': tcp('10.212.0.2', server.address),
-        'as a node to the other': tcp('10.212.0.2', '10.212.0.1', 2379),
+        'as a node to server': tcp(mesh.far, server.address),
+        'as a node to the other': tcp(mesh.far, mesh.near, 22),
       };
       // The kernel's own checks are off, as on some machines.
       await machine.must(`cd /proc/sys/net/ipv4/conf; echo 0 | tee {all,${bridge}}/rp_filter; echo 1 >${bridge}/accept_local`);
@@ -367,7 +377,7 @@ describe('with WireGuard', () => {
       networks: { default: { ipv4_address: client.address } },
       deploy: { placement: { constraints: [`node.id==${near.name}`] } },
     };
-    await near.write(`${directory}/squatter.yaml`, JSON.stringify({ services: { app: service } }));
+    await near.write('/srv/squatter/compose.yaml', JSON.stringify({ services: { app: service } }));
     await deployAsDeployer('squatter');
     assert.match(await call(await containerOf(stack, 'squatter', 'app'), server.address), refused);
     await inside(client, 'echo client >/tmp/name');
@@ -399,7 +409,7 @@ describe('with WireGuard', () => {
       'as vault to friend, over UDP': udp(vault.address, friend.address),
       'as no instance to server': tcp(unused, server.address),
       "as client's gateway to server": tcp(client.gateway, server.address),
-      'as itself to server': tcp('10.212.0.2', server.address),
+      'as itself to server': tcp(mesh.far, server.address),
       "as server's gateway to the HTTP port": tcp(server.gateway, server.address, 8080),
       'as client to vault': tcp(client.address, vault.address),
       'as client to vault, over UDP': udp(client.address, vault.address),
@@ -408,11 +418,15 @@ describe('with WireGuard', () => {
       'as client to a container of no service': tcp(client.address, foreign),
     };
     const toMachine = {
-      'as client to the node': tcp(client.address, '10.212.0.1', 22),
+      'as client to the node': tcp(client.address, mesh.near, 22),
       'as client to the machine': tcp(client.address, near.ip, 22),
       "as client to the machine's network": tcp(client.address, cluster.net.address(99)),
     };
     await check('dev photoncloud0', { ...always, ...toMachine }, tcp(client.address, server.address));
-    await check(`via ${near.ip}`, { ...always, 'as client to server': tcp(client.address, server.address) }, tcp(far.ip, near.ip, 22));
+    await check(
+      `via ${near.ip} dev eth0`,
+      { ...always, 'as client to server': tcp(client.address, server.address) },
+      tcp(far.ip, near.ip, 22),
+    );
   });
 });

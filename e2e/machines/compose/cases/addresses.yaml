@@ -15,6 +15,7 @@ services:
     <<: *probe
     networks: [inner]
     labels: { role: apart }
+    expose: []
     environment: { PEER: "6000", FIXED: 172.23.0.8 }
   watcher:
     <<: *probe

@@ -100,6 +100,12 @@ test('each published port of an app has its own binding', () => {
   assert.deepEqual(host?.PortBindings, { '80/tcp': at('20001'), '443/tcp': at('8443') });
 });
 
+test('a declared port is exposed, but not published', () => {
+  const { ExposedPorts: exposed, HostConfig: host } = bodyOf({ exposed: [8080] });
+  assert.ok(exposed?.['8080/tcp']);
+  assert.equal(host?.PortBindings?.['8080/tcp'], undefined);
+});
+
 test('a read-only container has a writable /tmp, and keeps its own', () => {
   const sandbox = { ...spec.sandbox, readOnlyRoot: true };
   const tmpfsOf = (change: Partial<UnitSpec>) => bodyOf({ sandbox, ...change }).HostConfig?.Tmpfs;

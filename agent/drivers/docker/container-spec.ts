@@ -204,6 +204,12 @@ function tmpfsOf({ container = {}, sandbox, volumes }: UnitSpec): Record<string,
   return { ...standard, ...(Object.fromEntries(own) as Record<string, string>) };
 }
 
+/** Returns the published and the declared ports of a container. */
+function exposedPortsOf(spec: UnitSpec): Pick<ContainerCreateOptions, 'ExposedPorts'> {
+  const ports = [...bindingsOf(spec).map(([target]) => target), ...(spec.exposed ?? []).map((port) => `${port}/tcp`)];
+  return ports.length > 0 ? { ExposedPorts: Object.fromEntries(ports.map((port) => [port, {}])) } : {};
+}
+
 /** Returns the ports of the machine for each port of the container. Docker takes an empty text for all addresses, or for any port. */
 function bindingsOf({ publications = [], publish, publishExtra = [] }: UnitSpec): [string, { HostIp: string; HostPort: string }[]][] {
   const called = [publish ?? [], publishExtra].flat();
@@ -308,7 +314,7 @@ function requestedBody(spec: UnitSpec, secretEnv: Record<string, string>, circum
     ...(spec.user ? { User: spec.user } : {}),
     ...(spec.volumePaths && !spec.imageVolumes && { Volumes: Object.fromEntries(spec.volumePaths.map((path) => [path, {}])) }),
     ...(container.working_dir === undefined ? {} : { WorkingDir: container.working_dir }),
-    ...(ports.length > 0 ? { ExposedPorts: Object.fromEntries(ports.map(([target]) => [target, {}])) } : {}),
+    ...exposedPortsOf(spec),
     HostConfig: {
       // Only the agent restarts apps: an engine would ignore health, backoff and the desired state.
       RestartPolicy: { Name: 'no' },

@@ -160,6 +160,8 @@ export interface UnitSpec {
   publish?: PublishedPort;
   /** The same for extra ports. */
   publishExtra?: PublishedPort[];
+  /** The declared TCP ports of a container. Programs that read Docker's API, such as Traefik, look for them there. */
+  exposed?: number[];
   /** Further ports of the machine that lead to a container. Neither the agent nor the sidecar uses them. */
   publications?: Publication[];
   /** Name of the service's network; only with `hasOwnNetwork`. */

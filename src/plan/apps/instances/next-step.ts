@@ -364,6 +364,7 @@ export function unitSpecOf(
   const { hasImage, hasOwnNetwork, isContainer, schedulesChecks } = abilitiesOf(run);
   const check = schedulesChecks ? containerCheckOf(assignment) : undefined;
   const extra = publishedExtra(snapshot, assignment, network);
+  const exposed = app && listens(assignment) ? [app.container_port, ...(assignment.extra_ports ?? []).map(({ port }) => port)] : [];
   const isOnHost = run.network === 'host';
   const table = tableOf(snapshot.clusterId, snapshot.nodeId);
   return {
@@ -389,6 +390,7 @@ export function unitSpecOf(
         publish: { addr: app.addr, port: app.port, containerPort: app.container_port },
       }),
     ...(extra.length > 0 && { publishExtra: extra }),
+    ...(network && !run.join?.network && exposed.length > 0 && { exposed }),
     ...(run.publish && { publications: run.publish }),
     ...(network && { network: network.name }),
     ...(joining?.target && { joined: joining.target.id }),

@@ -82,6 +82,7 @@ test('each extra port is reached at the address of the container, and published 
   const { env, publish, publishExtra } = specIn(actions);
   assert.deepEqual([publish, publishExtra], [undefined, [{ addr: '127.0.0.11', port: 8443, containerPort: 9443 }]]);
   assert.equal(env['PORT_9443'], undefined);
+  assert.deepEqual(specIn(actions).exposed, [80, 9443, 5432]);
   const config = actions.find((action) => action.kind === 'write_mesh_config')?.config;
   const address = addressOf(state, 'a');
   assert.deepEqual(config?.instance?.[0]?.extra_port, [

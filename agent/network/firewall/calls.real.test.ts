@@ -137,6 +137,15 @@ test('a port for HTTP is refused in the kernel, and a redirect leads it to the s
   assert.equal(await peers.web.knock(web.gateway, namesPort), 'silent');
 });
 
+test('a bridge with a list of ports refuses all others', async () => {
+  await writeNear({ bridges: { [db.bridge]: calls({ callers: [web.bridge], onlyPorts: [5000] }) } });
+  assert.equal(await peers.web.dial(db.container, 5000), `${db.container} < ${web.container}`);
+  assert.deepEqual(
+    [await peers.web.dial(db.container, 8080), await peers.web.dial(db.container, 53, { udp: true })],
+    ['refused', 'refused'],
+  );
+});
+
 test('a name without a container is refused', async () => {
   await writeNear({ routes: [routeTo(virtual.db, [])] });
   assert.equal(await peers.web.dial(virtual.db, 5000), 'refused');

@@ -5467,7 +5467,7 @@ export interface ServiceAddress {
   released_at?: string;
 }
 /**
- * An IPv4 address by network. The services of the same `stack` on that network reach this one there, and get its calls from there. The container's own interface has another address.
+ * An IPv4 address by network. The services of the same `stack` on that network reach this one there, and get its calls from there. The container's own interface has another address. In a stack with access to a machine, it needs a grant.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "fixed_addresses".

@@ -17,7 +17,7 @@ type Class = 'harmless' | 'executes' | 'access';
 const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.volumes.source run.volumes.read_only run.volumes.external
-      run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases
+      run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases fixed_addresses
       run.external_networks.name
       run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes
       run.device_cgroup_rules run.volumes.relabel run.post_start.privileged run.cloud_metadata run.unit run.host_port extra_ports.host_port`,

@@ -100,6 +100,20 @@ test('a grant reserves external volumes, those of previous revisions, and those 
   });
 });
 
+test('in a stack that a granted service could join, a fixed address leads nowhere without a grant', () => {
+  const service: Service = { ...mounting('mon-web'), stack: 'mon', fixed_addresses: { mon_default: '192.0.2.8' } };
+  const cluster = clusterOf();
+  const fixedNow = (): unknown => {
+    const records = planAddresses(cluster.snapshot()).flatMap(({ writes }) => writes.map(({ record }) => record as ServiceAddress));
+    return records.find((one) => one.service === service.name)?.fixed_addresses;
+  };
+  grant(cluster, granted);
+  put(cluster, service);
+  assert.deepEqual([fixedNow(), stateOf(cluster, 'mon-web')], [undefined, [0, ['name:192.0.2.8']]]);
+  grant(cluster, service);
+  assert.deepEqual(fixedNow(), service.fixed_addresses);
+});
+
 test('in a stack that a granted service could join, an alias with a dot leads nowhere without a grant', () => {
   const aliases = ['short', 'updates.example'];
   const [near, far] = ['mon', 'shop'].map((stack) => ({ ...mounting(`${stack}-web`), stack, aliases })) as [Service, Service];

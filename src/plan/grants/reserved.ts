@@ -92,8 +92,12 @@ export function clusterVolumesOf({ image_volumes: prefix, volumes = [] }: Run): 
   return [...new Set([...named, ...(prefix === undefined ? [] : [volumeAt(prefix, '/')])].map(reservedName))];
 }
 
-/** Returns the aliases that need a grant, as `name:ALIAS`. A deployer can move a service to each stack with which its name starts. */
-export function nameAccessOf({ aliases = [], stack }: Pick<Service, 'aliases' | 'stack'>, { callers }: Reserved): string[] {
-  const outside = aliases.filter((alias) => alias.includes('.'));
+/**
+ * Returns the aliases and fixed addresses that need a grant, as `name:ALIAS`. A deployer can move a service to each stack with which its
+ * name starts.
+ */
+export function nameAccessOf(service: Pick<Service, 'aliases' | 'fixed_addresses' | 'stack'>, { callers }: Reserved): string[] {
+  const { aliases = [], fixed_addresses: fixed = {}, stack } = service;
+  const outside = [...new Set([...aliases.filter((alias) => alias.includes('.')), ...Object.values(fixed)])];
   return outside.length > 0 && callers.some((caller) => caller.startsWith(`${stack}-`)) ? outside.map((alias) => `name:${alias}`) : [];
 }

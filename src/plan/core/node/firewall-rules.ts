@@ -117,6 +117,8 @@ export interface BridgeCalls {
   remoteTargets: string[];
   /** TCP ports that only the sidecar may call. */
   sidecarPorts: readonly number[];
+  /** If set, only these TCP ports may be called. */
+  onlyPorts?: readonly number[] | undefined;
 }
 
 /** The calls between containers that stay in the kernel (ADR 15, ADR 30). */

@@ -435,7 +435,7 @@ describe('doctor', () => {
       [
         'rules that another program removed',
         machine({ isolation: { value: 'missing' } }),
-        ['packet_filter', 'warn', /other users.*not in the packet filter/, /nftables/],
+        ['packet_filter', 'warn', /the machine's users.*not in the packet filter/, /nftables/],
       ],
       [
         'the runc of Debian 12',

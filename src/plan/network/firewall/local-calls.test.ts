@@ -248,6 +248,13 @@ test('only the sidecar reaches a port for HTTP, and gets the calls to it at the 
   assert.deepEqual(redirects, [{ addresses: [address], callers: ['br-web'], ports: [{ port, to: '10.211.0.7' }] }]);
 });
 
+test('outside of stacks, only the declared ports of a container with a grant can be called', () => {
+  const portsWith = (change: Partial<Assignment>) => rulesOf(withDb(change)).localCalls?.bridges['br-db']?.onlyPorts;
+  const run = { ...db().run, privileged: true };
+  assert.deepEqual(portsWith({ run }), [db().app?.container_port]);
+  assert.deepEqual([portsWith({}), portsWith({ run, mesh: { ...db().mesh, every_port: true } })], [undefined, undefined]);
+});
+
 test('only the own stack notices a fixed address', () => {
   const rulesWith = (stack: string) => {
     const fixedAddresses = fixedAddressesIn([

@@ -3,6 +3,7 @@
 // allow it, also if its target drains or gets instances elsewhere. No call reaches a port for HTTP or gRPC past the sidecars.
 import { calledName } from '#model/core/address.ts';
 import { driversThat } from '#model/core/drivers.ts';
+import { hostAccessOf } from '#plan/grants/host-access.ts';
 import { isInRange } from '#model/network/wireguard.ts';
 import type { RefusedCall } from '#plan/network/policies/seen-calls.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
@@ -51,9 +52,10 @@ export function localCallRulesOf(
     const remote = (elsewhere.get(service) ?? []).filter(({ ports }) => ports);
     const declared = [...here.work.map(containerPortsOf), ...remote.flatMap(({ ports }) => ports ?? [])];
     const [sidecarPorts, callers] = [portsByRequest(declared), sources.flatMap(bridgesOf).sort()];
+    const onlyPorts = here.work.some(hasGrantedPorts) ? portsOf(declared).map(({ port }) => port) : undefined;
     for (const bridge of bridgesOf(service)) {
       const remoteCallers = routed.has(bridge) ? sources.flatMap((source) => addressesOf(elsewhere.get(source))) : [];
-      Object.assign(callsOf(bridge), { callers: callers.filter((other) => other !== bridge), remoteCallers, sidecarPorts });
+      Object.assign(callsOf(bridge), { callers: callers.filter((other) => other !== bridge), remoteCallers, sidecarPorts, onlyPorts });
     }
     for (const bridge of callers) if (routed.has(bridge)) callsOf(bridge).remoteTargets.push(...addressesOf(remote));
     // A bridge cannot forward a translated call to itself.
@@ -93,11 +95,19 @@ export function endsCalls(previous: FirewallRules, rules: FirewallRules): boolea
 
 type Ways = Pick<LocalRoute, 'isEveryPort' | 'others' | 'ports'>;
 
+/** Checks whether a grant covers only the declared ports of a container. A deployer can write a policy, and must not open others with it. */
+function hasGrantedPorts({ assignment: { mesh, run } }: LocalInstance): boolean {
+  return mesh.every_port !== true && run !== undefined && hostAccessOf(run).length > 0;
+}
+
+function portsOf(declared: readonly ContainerPorts[]): ContainerPorts['extra'] {
+  return declared.flatMap(({ extra, port, protocol = 'tcp' }) => [...(port === undefined ? [] : [{ port, protocol }]), ...extra]);
+}
+
 /** Returns the ports that any revision declares as HTTP or gRPC. They stay with the sidecars, which set the caller's identity. */
 function portsByRequest(declared: readonly ContainerPorts[]): number[] {
-  const all = declared.flatMap(({ extra, port, protocol }) => [{ port, protocol }, ...extra]);
-  const ports = all.flatMap(({ port, protocol }) => (port !== undefined && (protocol === 'http' || protocol === 'grpc') ? [port] : []));
-  return [...new Set(ports)].sort((a, b) => a - b);
+  const ports = portsOf(declared).filter(({ protocol }) => protocol === 'http' || protocol === 'grpc');
+  return [...new Set(ports.map(({ port }) => port))].sort((a, b) => a - b);
 }
 
 /** Returns the ways in a stack. */

@@ -101,12 +101,13 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
     if (record.stack === undefined) continue;
     const ungranted = accessBeyond(tables.grants.get(name)?.record.access ?? [], nameAccessOf(record, reserved));
     const aliases = (record.aliases ?? []).filter((alias) => !ungranted.includes(`name:${alias}`));
+    const fixed = Object.entries(record.fixed_addresses ?? {}).filter(([, address]) => !ungranted.includes(`name:${address}`));
     const isEveryPort = 'address' in record ? record.every_port : hasEveryPort(record);
     namings.set(name, {
       stack: record.stack,
       ...(aliases.length > 0 && { aliases }),
       ...(record.networks && { networks: record.networks }),
-      ...(record.fixed_addresses && { fixed_addresses: record.fixed_addresses }),
+      ...(fixed.length > 0 && { fixed_addresses: Object.fromEntries(fixed) }),
       ...(isEveryPort && { every_port: true }),
     });
   }

@@ -24,7 +24,7 @@ const noting = (name: string, key: string, size: number, timeout: string): strin
 
 /** Renders a script that adds these rules to the table. */
 export function localCallsScript(table: string, rules: LocalCallRules, bridges: readonly BridgeRule[]): string {
-  const { fixedSources, otherRanges, redirects, routes } = rules;
+  const { fixedSources, redirects, routes } = rules;
   const byBridge = (elementsOf: (calls: BridgeCalls) => readonly (number | string)[]): string[] =>
     Object.entries(rules.bridges).flatMap(([bridge, calls]) => elementsOf(calls).map((element) => `${quoted(bridge)} . ${element}`));
   const inStacks = routes.filter(({ isEveryPort }) => isEveryPort);
@@ -64,7 +64,7 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
       'ip daddr != @subnets accept',
       ...['@bridges', wireguard].map((name) => `iifname ${name} meta mark set meta mark | ${localMark} accept`),
     ]),
-    ...forwardChains(otherRanges),
+    ...forwardChains(rules),
     // A late packet is not translated. The machine would answer it with a reset, which ends the whole call.
     chain('local_input', 'filter hook input priority -2', ['iifname @bridges ct state invalid meta l4proto tcp drop']),
     // The first translation of a connection counts, also one that changes nothing. Docker's would hide the caller.
@@ -98,7 +98,12 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
 }
 
 /** Renders the chains that mark a call to a container's address, and that check each packet of a marked call. */
-function forwardChains(otherRanges: readonly string[]): string[] {
+function forwardChains({ bridges, otherRanges }: LocalCallRules): string[] {
+  const closedPorts = Object.entries(bridges).flatMap(([bridge, { onlyPorts }]) => {
+    const to = `ct state new oifname ${quoted(bridge)}`;
+    const open = onlyPorts && list([probePort, ...onlyPorts].map(String));
+    return open ? [`${to} meta l4proto != tcp reject`, `${to} tcp dport != ${open} reject with tcp reset`] : [];
+  });
   const calls = [
     'iifname @bridges oifname @bridges',
     ...(otherRanges.length === 0 ? [] : [`iifname @bridges ip daddr ${list(otherRanges)}`, `iifname ${wireguard} oifname @bridges`]),
@@ -125,6 +130,7 @@ function forwardChains(otherRanges: readonly string[]): string[] {
     ]),
     chain('local_check', undefined, [
       'ct state new oifname . tcp dport @request_ports reject with tcp reset',
+      ...closedPorts,
       'ct direction original oifname . iifname @local_pairs accept',
       'ct direction reply iifname . oifname @local_pairs accept',
       ...(otherRanges.length === 0 ? [] : remote),

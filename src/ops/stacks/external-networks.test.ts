@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Grant, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
@@ -39,7 +40,14 @@ async function cluster(found: Record<string, ExternalNetwork[]>, services: objec
     const record = (await read<Service>('service', 'web')) ?? assert.fail();
     return { record, networks: record.run?.external_networks, pin: record.placement?.constraints?.join(), said: JSON.stringify(events) };
   };
-  return { agents, deploy, read };
+  const becomeDeployer = (): void => {
+    const transact = context.store.transact.bind(context.store);
+    context.store.transact = (guards, operations, ...rest) =>
+      JSON.stringify(operations).includes('/grants/')
+        ? Promise.reject(new PhotonError('store_denied', 'not an operator'))
+        : transact(guards, operations, ...rest);
+  };
+  return { agents, becomeDeployer, deploy, read };
 }
 
 test('a service is attached with its names and its address, under a grant, and runs on the node of the network', async () => {
@@ -97,6 +105,17 @@ test('a service stays attached while its node does not respond, and is detached 
   const { networks, pin, said } = await deploy();
   assert.deepEqual([networks, pin], [undefined, undefined]);
   assert.match(said, /shop-web is no longer attached to Docker's network proxy/);
+});
+
+test('a deployer keeps the networks of an operator, and gets a note that it finds none itself', async () => {
+  const granted = await cluster({ a: [], b: proxy() });
+  const { record } = await granted.deploy();
+  granted.becomeDeployer();
+  assert.deepEqual((await granted.deploy({ machine: 'laptop' })).record, record);
+  const fresh = await cluster({ a: [], b: proxy() });
+  fresh.becomeDeployer();
+  const { networks, said } = await fresh.deploy();
+  assert.deepEqual([networks, /proxy connects only stacks.*ask an operator/.test(said)], [undefined, true]);
 });
 
 test('a network that the project has created is attached once another project has joined it', async () => {

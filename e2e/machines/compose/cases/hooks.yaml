@@ -1,5 +1,5 @@
 # What hooks see, and when they run. Each appends a line to a file of the volume.
-x-note: &note 'echo $$0 $$VERSION $$FROM $$(id -u) $$(pwd) $$(cat /data/signal 2>/dev/null) $$(echo | nc -w 1 peer 7000) >>/data/hooks'
+x-note: &note "echo $$0 $$VERSION $$FROM $$(id -u) $$(pwd) $$(cat /data/signal 2>/dev/null) $$(echo | nc -w 1 peer 7000) >>/data/hooks"
 
 services:
   peer:

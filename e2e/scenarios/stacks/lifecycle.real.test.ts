@@ -95,7 +95,7 @@ test('in a cluster that denies calls, the first call of a service succeeds on a 
   await apply(cluster, { kind: 'ClusterMeta', ...(await readRecord(cluster, 'meta')), mesh_access: 'deny' });
   const healthcheck = { test: ['CMD', '/busybox', 'wget', '-qO-', 'http://127.0.0.1:8080/healthz'] };
   const callFrom = (network: string): ReturnType<typeof deploy> => {
-    const entrypoint = ['/busybox', 'sh', '-c', '/busybox wget -T 20 -qO- http://net-db:8080/healthz || exit 9'];
+    const entrypoint = ['/busybox', 'sh', '-c', '/busybox timeout 20 /busybox wget -qO- http://net-db:8080/healthz || exit 9'];
     const caller = { image: benchImage, entrypoint, restart: 'no', depends_on: { db: { condition: 'service_healthy' } } };
     const services = { db: { ...server, healthcheck, networks: ['back'] }, [network]: { ...caller, networks: [network] } };
     return deploy('net', services, { networks: { back: {}, front: {} } });

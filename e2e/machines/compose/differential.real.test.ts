@@ -22,10 +22,11 @@ const differences: Readonly<Record<string, RegExp>> = {
   swap: /^deployed: swap$/,
   'the address of a name': /: address of (server|resolver)$/,
   '`ipv4_address`': /^(resolver|fixed): fixed address on the interface$/,
+  'a call to the own `ipv4_address`': /^resolver: (tcp|udp) to 172.23.0.8$/,
   "Docker's API": /^watcher: (names|networks|project) of \w+$/,
   '`secrets` and `configs` without a `file`': /^variables: mount \/(text|variable|run\/secrets\/\w+)$/,
 };
-const secretMount = /: mount \S*\/secrets\/\w+$/;
+const secretMount = /: mount (\S*\/secrets\/\w+|\/etc\/(app\/)?keystore)$/;
 const password = 'swordfish-4711';
 const seen = new Set<string>();
 

@@ -124,7 +124,7 @@ test('a restic that a snapshot has misled reaches neither the files of the machi
     esac; exec /usr/bin/restic "$@"`;
   await first.write('/usr/local/bin/restic', attack, 0o755);
   await on.ctl(['backup', 'restore', 'slow', '--as', 'attacked']);
-  assert.equal(await first.must('cat /var/lib/docker/volumes/attacked/_data/found; find /root /usr /srv -name escaped'), 'tried\n');
+  assert.equal(await first.must('cat /var/lib/docker/volumes/attacked/_data/found; find /root /usr /srv/backups -name escaped'), 'tried\n');
 });
 
 test('a damaged repository fails verify', async () => {

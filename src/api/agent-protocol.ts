@@ -207,8 +207,9 @@ export function relayPath(nodeId: string, path: string): string {
 /** Returns the node, and the path to request from its agent; undefined if controllers do not relay this path. */
 export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
   const [, nodeId, rest] =
-    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|data|images|system|network)(?:[/?][\x21-\x7e]*)?)$/.exec(url) ??
-    [];
+    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|data|images|system|network|external-networks)(?:[/?][\x21-\x7e]*)?)$/.exec(
+      url,
+    ) ?? [];
   return nodeId === undefined ? undefined : { nodeId, path: `/v1/${rest}` };
 }
 

@@ -13,7 +13,7 @@ import { driverOf } from '#model/core/drivers.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
-import type { LocalInstance } from '#plan/core/node/local-instance.ts';
+import { isEnding, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
 import { type TunnelTarget, tunnelTarget } from '#plan/network/tunnels/target.ts';
 import { grantChannel } from '#agent/core/channel.ts';
@@ -80,6 +80,8 @@ export class Tunnels {
     if (!this.#instances) throw new PhotonError('api_unreachable', 'the agent has just started, and does not know its instances yet');
     const found = this.#instances.find(({ assignment: one }) => one.service === service && one.instance_id === instanceId);
     if (!found) throw new PhotonError('not_found', `this node does not run ${instanceId}`);
+    // The client may not know of the drain yet. A drain does not wait for tunnels, so the app could stop before it answers.
+    if (isEnding(found)) throw new PhotonError('not_found', `${instanceId} is about to stop`);
     const unit = found.unit.known ? found.unit.value : undefined;
     // Another program may have the port of an app that has ended.
     if (found.unit.known && driverOf(found.assignment) && unit?.state !== 'running')

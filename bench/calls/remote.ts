@@ -31,13 +31,14 @@ const placed = (name: ProgramName) => ({ placement: { constraints: [`side==${nam
 
 export async function remoteCalls(): Promise<Figure[]> {
   const clusters: InstalledCluster[] = [];
-  const install = async (name: string, flags = ''): Promise<InstalledCluster> => {
-    const cluster = await installCluster({ name, flags, machines: [{ labels: 'side=near' }, { labels: 'side=far' }] });
+  const install = async (name: string): Promise<InstalledCluster> => {
+    const cluster = await installCluster({ name, machines: [{ labels: 'side=near' }, { labels: 'side=far' }] });
     clusters.push(cluster);
     return cluster;
   };
   try {
-    const [plain, routed] = [await install('bench-remote-calls'), await install('bench-routed-calls', '--network wireguard')];
+    const [plain, routed] = [await install('bench-remote-calls'), await install('bench-routed-calls')];
+    await routed.first.must('photoncloud-ctl network enable');
     const [near, far] = [plain.first, plain.machine(2)];
     await addImage([...plain.machines, ...routed.machines], haproxy);
     const kernel = await startServices(routed, placed);

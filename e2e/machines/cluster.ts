@@ -18,6 +18,7 @@ import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
 import { addBusyboxImage } from './images.ts';
 import { quote } from '#install/ssh/shell.ts';
+import { defaultWireguardRange, isInRange } from '#model/network/wireguard.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { bootMachines, type Machine, onAll, type Site } from './machine.ts';
 import { installPackage } from './packages.ts';
@@ -210,7 +211,8 @@ export async function personOf(first: Machine, user: string, configFile: string)
   return {
     ...accountOf(first, user, `PHOTONCLOUD_CONFIG=${configFile}`),
     clusterId: cluster.cluster_id,
-    endpoints: cluster.endpoints,
+    // This process is outside of the mesh, and would send to such an address on the host's own network.
+    endpoints: cluster.endpoints.filter((url) => !isInRange(defaultWireguardRange, new URL(url).hostname)),
     identity: { ca: await read(cluster.ca_file), cert: await read(cluster.cert_file), key: await read(cluster.key_file) },
   };
 }

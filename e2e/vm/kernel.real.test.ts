@@ -127,6 +127,8 @@ test("the kernel's WireGuard carries a call to a container's address with the ca
   await two.must(`systemctl stop photoncloud-agent; nft list tables | grep photoncloud | while read -r table; do nft delete $table; done`);
   try {
     await Promise.all([count(one, 'prerouting priority -500'), count(two, 'postrouting priority 500')]);
+    // Podman would masquerade the packet from its container's address.
+    await two.must("nft 'table ip counted { chain untracked { type filter hook output priority raw; icmp type echo-request notrack; }; }'");
     await two.must(`for source in ${front} ${back}; do
       ip address add $source/32 dev lo; ping -c 1 -W 5 -I $source 10.212.0.1 || true; ip address delete $source/32 dev lo; done`);
     assert.deepEqual(await counted(two), ['packets 1', 'packets 1']);

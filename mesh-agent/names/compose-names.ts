@@ -48,12 +48,12 @@ export class ComposeNames {
     return this.#container(name);
   }
 
-  /** Returns the replica with the name `STACK-SERVICE-NUMBER`. */
+  /** Returns the replica with the name `STACK-SERVICE-NUMBER`. The first one also has the number 0, in its host name. */
   #container(name: string): ComposeName | undefined {
-    const [, first = '', number] = /^([^.]+)-([1-9]\d{0,5})$/.exec(name) ?? [];
+    const [, first = '', number] = /^([^.]+)-(0|[1-9]\d{0,5})$/.exec(name) ?? [];
     // The record of `immich-server` in the stack `immich` has the name of the stack only once.
     const service = [first, first.replace(/^(.+-)\1/, '$1')].find((one) => this.#services.has(one));
-    return service === undefined ? undefined : { service, slot: Number(number) - 1 };
+    return service === undefined ? undefined : { service, slot: Math.max(0, Number(number) - 1) };
   }
 
   /** Returns the services on a network by each of their names. Those of the caller's stack win over other stacks' short names and aliases. */

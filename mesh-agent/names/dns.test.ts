@@ -95,9 +95,10 @@ test('the name of the only container of a service leads to its virtual address, 
   await mesh.address('127.211.0.35', 'shop-api', { stack: 'shop', networks: ['proxy', 'com', 'shop_back'], aliases: ['example'] });
   await mesh.instance('shop-api', 'a', undefined, { slot: 0, container_address: '10.210.0.2' });
   await waitFor('the name to resolve', async () => (await lookUp(dns, inShop, 'shop-api-1')) === 'NOERROR A 127.211.0.35');
-  for (const name of ['shop_api_1', 'Shop-API-1', 'shop-shop-api-1']) assert.equal(await ask(name), 'NOERROR A 127.211.0.35', name);
+  for (const name of ['shop_api_1', 'shop-api-0', 'Shop-API-1', 'shop-shop-api-1'])
+    assert.equal(await ask(name), 'NOERROR A 127.211.0.35', name);
   assert.equal(await lookUp(dns, inShop, 'shop-web-1'), `NOERROR A ${inShop}`);
-  for (const name of ['shop-api-0', 'shop-api-2', 'db-1']) assert.equal(await lookUp(dns, inShop, name), 'NOERROR A 192.0.2.1', name);
+  for (const name of ['shop-api-00', 'shop-api-2', 'db-1']) assert.equal(await lookUp(dns, inShop, name), 'NOERROR A 192.0.2.1', name);
 });
 
 test('with several replicas, each name leads to one container, and in an update to its successor once that is ready', async () => {

@@ -470,17 +470,25 @@ export class DockerEngine implements ContainerEngine {
     if (lacksLimits(found.Config.Labels, missingLimits(await this.#asked())))
       throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: it lacks limits that the machine now enforces`);
     // Not for the containers beside an app, which would take its private files from it.
-    await this.#mounts.relabel(found);
-    const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies);
+    const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies, () => this.#mounts.relabel(found));
     await (isAttached(found) ? this.held.hold(id, start) : start());
   }
 
-  async #startInTurn(id: string, found: Docker.ContainerInspectInfo, usedCopies: readonly string[] = []): Promise<void> {
+  /** `prepare` runs once all mounted directories exist. */
+  async #startInTurn(
+    id: string,
+    found: Docker.ContainerInspectInfo,
+    usedCopies: readonly string[] = [],
+    prepare?: () => Promise<void>,
+  ): Promise<void> {
     await holdOpen(this.#options.sharedFiles ?? []);
     const { Labels: labels } = found.Config;
     this.#changing.add(id);
     try {
-      const start = (): Promise<void> => this.#targets.forStart(found, () => this.#start(found, usedCopies));
+      const start = async (): Promise<void> => {
+        await prepare?.();
+        await this.#targets.forStart(found, () => this.#start(found, usedCopies));
+      };
       await this.#starts.run(() => this.#mounts.forStart(labelsOf(labels).instance, labels, usedCopies, start));
     } finally {
       this.#changing.delete(id);

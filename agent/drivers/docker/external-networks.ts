@@ -9,6 +9,7 @@ import type { Ceiling } from '#agent/grants/host-paths.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
 import { type Attached, attachedOf, labelsOf } from './container-spec.ts';
+import { placeInCompose } from './foreign-data.ts';
 
 type Network = Docker.NetworkInspectInfo;
 
@@ -33,7 +34,7 @@ export class ExternalNetworks {
       this.#all(),
       this.#docker.listContainers({ all: true }).catch(failedTo('list the containers')),
     ]);
-    const foreign = all.filter(({ Labels }) => labelsOf(Labels).cluster === '');
+    const foreign = all.filter(({ Labels }) => labelsOf(Labels).cluster === '' && Labels?.['com.docker.compose.oneoff'] !== 'True');
     return networks
       .filter((one) => isAttachable(one) && beyondCeiling(ceiling ?? ['docker_network'], [`docker_network:${one.Name}`]) === undefined)
       .map(({ EnableIPv6, Internal, Name }) => ({
@@ -42,10 +43,8 @@ export class ExternalNetworks {
         is_internal: Internal,
         containers: foreign
           .filter(({ NetworkSettings }) => Object.hasOwn(NetworkSettings?.Networks ?? {}, Name))
-          .map(({ Labels }) => ({
-            project: Labels?.['com.docker.compose.project'] ?? '',
-            service: Labels?.['com.docker.compose.service'] ?? '',
-          })),
+          .map(placeInCompose)
+          .map(({ project, service }) => ({ project, service })),
       }));
   }
 
@@ -116,7 +115,7 @@ function checkNetwork(name: string, network: Network | undefined): Network {
 /** Throws if the network would get the default route. Docker prefers one with IPv6, even against `GwPriority`, and then the first name. */
 function checkDefaultRoute(own: Network, { EnableIPv6: hasIpv6, Internal: isInternal, Name: name }: Network): void {
   if (isInternal || (own.EnableIPv6 === hasIpv6 ? own.Name < name : own.EnableIPv6)) return;
-  const remedy =
-    hasIpv6 && !own.EnableIPv6 ? 'Deploy the stack again, or set run.ipv6' : 'Give the network a name that begins with a letter';
+  const rename = own.Name.startsWith('0') ? 'Give the network a name that begins with a letter' : 'Run stack stop, and then stack start';
+  const remedy = hasIpv6 && !own.EnableIPv6 ? 'Deploy the stack again, or set run.ipv6' : rename;
   throw refusal(`the network ${name} would take the default route, and calls to services would fail`, remedy);
 }

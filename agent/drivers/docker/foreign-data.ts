@@ -1,6 +1,7 @@
 // Finds the data of other programs on this machine, and the containers that write to it.
 // Guarantees: changes nothing, reads no file, and reports nothing beyond the node's policy.
-import { opendir } from 'node:fs/promises';
+import { opendir, stat } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import type Docker from 'dockerode';
 import { hasDatabaseFiles } from '#agent/volumes/find-copy.ts';
 import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
@@ -75,6 +76,7 @@ export class ForeignDataFinder {
         .getImage(Image)
         .inspect()
         .catch(failedTo(`inspect the image of container ${name}`));
+      const bindings = Object.values<{ HostPort?: string }[] | null>(HostConfig.PortBindings ?? {}).flatMap((some) => some ?? []);
       found.push({
         id: Id,
         name,
@@ -87,6 +89,8 @@ export class ForeignDataFinder {
         image_id: image.Id,
         digests: image.RepoDigests ?? [],
         written: mountsOf(listed).flatMap(({ isWritable, source, use: { target } }) => (isWritable ? { source, target } : [])),
+        files: await filesOf(listed),
+        ports: [...new Set(bindings.map(({ HostPort }) => Number(HostPort)).filter((port) => port > 0))],
       });
     }
     return found;
@@ -163,6 +167,15 @@ export function placeInCompose({ Id: id, Labels: labels, Names: names }: Docker.
   const isOfService = label('container-number') && label('oneoff') !== 'True' && labelsOf(labels).cluster === '';
   const [project = '', service = ''] = isOfService ? [label('project'), label('service')] : [];
   return { container, project, service, directory: label('project.working_dir') };
+}
+
+/** Returns the files with which Docker Compose has created a container, if they exist on this machine. */
+async function filesOf({ Labels: labels }: Docker.ContainerInfo): Promise<string[]> {
+  const label = (name: string): string => labels?.[`${compose}.project.${name}`] ?? '';
+  const named = [label('config_files'), label('environment_file')].flatMap((list) => list.split(',')).filter(Boolean);
+  const paths = named.map((file) => resolve('/', label('working_dir'), file));
+  const found = await Promise.all(paths.map((path) => stat(path).catch(() => undefined)));
+  return paths.filter((_, at) => found[at]?.isFile());
 }
 
 function mountsOf(listed: Docker.ContainerInfo): ForeignMount[] {

@@ -18,7 +18,7 @@ export class GivenNames {
     this.#log = log;
   }
 
-  /** Renames a container that is about to start. Throws `process_failed` if a container of another program has the name, and engine_*. */
+  /** Renames a container that is about to start. Throws `process_failed` if another program or service has the name, and engine_*. */
   async give({ Config: { Labels: labels }, Id: id, Name: current }: Docker.ContainerInspectInfo): Promise<void> {
     const name = labels[givenNameLabel];
     if (!name || current === `/${name}`) return;
@@ -30,8 +30,13 @@ export class GivenNames {
         throw new PhotonError('process_failed', `the container name ${name} is in use by a container that is not of the cluster`, {
           next: `On its machine, run docker rename ${name} ${name}-old; or change container_name`,
         });
-      if ((['cluster', 'node', 'service'] as const).some((key) => own[key] !== other[key]))
-        return this.#log.warn({ instance: own.instance, name, holder: other.instance }, 'another service has the name of the container');
+      // Several agents share a daemon only in development.
+      if (own.cluster !== other.cluster || own.node !== other.node)
+        return this.#log.warn({ instance: own.instance, name, holder: other.instance }, 'another node has the name of the container');
+      if (own.service !== other.service)
+        throw new PhotonError('process_failed', `the container name ${name} is in use by the service ${other.service}`, {
+          next: 'Delete that service, or change container_name',
+        });
       await this.#rename(holder.Id, containerName(other.cluster, other.instance));
       this.#previous.set(id, { id: holder.Id, name });
     }

@@ -144,7 +144,7 @@ export class DockerNetworks implements NetworkStore {
     }
     throw new PhotonError('engine_failed', `no free subnet of /${networkPrefix} is left for service ${service}`, {
       where: `docker.network_pool ${this.#options.networkPool}`,
-      next: "Set a larger docker.network_pool or a higher docker.network_prefix in the agent's configuration",
+      next: "Set a higher docker.network_prefix in the agent's configuration, or a larger docker.network_pool if it has one",
     });
   }
 

@@ -255,7 +255,7 @@ test('a container takes its name only from its own service, and gives it back', 
   await assert.rejects(started('db', 'db-0'), { code: 'process_failed', next: /docker rename db/ });
   await foreign.remove();
   const first = await started('db', 'db-1');
-  await started('other', 'other-0');
+  await assert.rejects(started('other', 'other-0'), { message: /in use by the service db/ });
   assert.equal(await holder(), first);
   const second = await started('db', 'db-2');
   assert.equal(await holder(), second);

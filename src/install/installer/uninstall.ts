@@ -15,6 +15,7 @@ import {
   wireguardUnit,
 } from '#model/install/installation.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
+import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
 import { isPurged } from '#plan/install/files.ts';
 import { ownUfwRules } from '#plan/install/ufw.ts';
@@ -35,6 +36,11 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   if (existsSync(unitPrograms['photoncloud-etcd'].settings))
     terminal.err('This machine is a member of etcd. If its cluster continues, that needs: photoncloud-ctl control-plane remove ADDRESS\n');
+  const replaced = (await tryTool('docker', 'ps', '--all', `--filter=name=${takenOverSuffix}$`, '--format={{.Names}}'))?.match(/\S+/g);
+  if (replaced)
+    terminal.err(
+      `These containers stay stopped: ${replaced.join(', ')}. To return to them, first run: photoncloud-ctl stack hand-back STACK\n`,
+    );
   if (!yes) await confirm(terminal, purge ? data : undefined);
   await endTrial();
   // Removing a unit lets systemd read its files again.

@@ -32,6 +32,8 @@ export function checkJob(service: Service, refuse: Refuse): void {
   if (isJob && !service.run) refuse('$.run', undefined, 'required', 'is missing: a job needs a program to run');
   if (isJob && service.run?.restart_policy !== undefined)
     refuse('$.run.restart_policy', service.run.restart_policy, 'service_only', 'is for long-running services; set job.retries instead');
+  if (isJob && service.run?.post_start !== undefined)
+    refuse('$.run.post_start', service.run.post_start, 'service_only', 'is for long-running services; add the command to that of the job');
   for (const field of ['after', 'after_started'] as const) {
     const at = service[field]?.indexOf(service.name) ?? -1;
     if (at >= 0) refuse(childPath(`$.${field}`, at), service.name, 'self', 'must not contain the service itself');

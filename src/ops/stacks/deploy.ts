@@ -50,7 +50,7 @@ import { findAttachments } from './external-networks.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
 import { planPulls, type PullInput } from './pulls.ts';
 import { requestReturn } from './hand-back.ts';
-import { findOldProject, readLastTakeover, requestTakeover, withOldImages, withTakenImages } from './take-over.ts';
+import { findOldNames, findOldProject, readLastTakeover, requestTakeover, withOldImages, withTakenImages } from './take-over.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
 import { warnOfUnreadLabels } from './traefik.ts';
@@ -89,7 +89,7 @@ interface Converted {
 /** Converts the files with what exists on the nodes. `services`: those that the stack has. `others`: all other services. */
 async function* convertForNodes(
   context: StackContext,
-  { bundle, dataOn, ignoreDataOn, stack, takeOver }: DeployInput,
+  { bundle, dataOn, ignoreDataOn, prune, stack, takeOver }: DeployInput,
   services: readonly Service[],
   others: readonly Service[],
 ): AsyncGenerator<StackEvent, Converted> {
@@ -115,14 +115,16 @@ async function* convertForNodes(
       const message = `The stack ${twin} has the same services and images. ${stack} gets new volumes, without its data`;
       yield { type: 'warning', message: `${message}; to update it instead: photoncloud-ctl stack deploy ${twin}` };
     }
-    const attached = yield* findAttachments(context, { ...facts, desired: confined, named: first.namedNetworks });
+    const attached = yield* findAttachments(context, { ...facts, desired: confined, named: first.namedNetworks, replacedOn: old?.node });
     const pinned = confined.map((one) => withAttachment(one, attached.get(one.name)));
     placed = yield* placePaths(context, relative, { ...facts, desired: pinned }, places);
     return { places: placed.places, taken, attached, ...(old && { built: new Set(first.builds.map(({ image }) => image)) }) };
   });
-  if (old) converted.services = await withOldImages(context, stack, old, converted);
+  if (old) converted.services = await withOldImages(context, { bundle, stack }, old, converted);
   if (done) converted.services = yield* withTakenImages(done, converted, services);
-  const named = converted.services.map((service) => (ofData ? withAllowedName(service, ofData, others) : { service }));
+  const staying = prune === true ? [] : services.filter(({ name }) => !converted.services.some((one) => one.name === name));
+  const holders = { services: [...others, ...staying], containers: ofData && !old ? await findOldNames(context, ofData) : [] };
+  const named = converted.services.map((service) => (ofData ? withAllowedName(service, ofData, holders) : { service }));
   for (const { warning: message } of named) if (message !== undefined) yield { type: 'warning', message };
   converted.services = named.map(({ service }) => service);
   return { converted, placed, ofData, old };

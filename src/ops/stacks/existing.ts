@@ -56,6 +56,11 @@ export async function askAll<T>(
   );
 }
 
+/** Checks whether a node will give no answer later either. */
+export function isTurnedOff(error: PhotonError | undefined): boolean {
+  return error?.code === 'policy_refused' || error?.code === 'unsupported';
+}
+
 /** Returns a warning for each node without an answer. Throws `invalid_argument` if the answer is needed, and the node can give it later. */
 function warningsFor(
   errors: ReadonlyMap<string, PhotonError>,
@@ -65,9 +70,10 @@ function warningsFor(
   const describe = (...ids: string[]): string =>
     `could not ask ${ids.join(', ')} for existing data of the stack: ${errors.get(ids[0] ?? '')?.message}`;
   const isNamed = ({ node_id: id }: Node): boolean => dataOn.includes(id);
-  const isTurnedOff = ({ node_id: id }: Node): boolean => ['policy_refused', 'unsupported'].includes(errors.get(id)?.code ?? '');
   const failed = nodes.filter((node) => errors.has(node.node_id) && (relevant.includes(node) || isNamed(node)));
-  const silent = failed.filter((node) => (isNamed(node) ? relevant.includes(node) : needed.includes(node) && !isTurnedOff(node)));
+  const silent = failed.filter((node) =>
+    isNamed(node) ? relevant.includes(node) : needed.includes(node) && !isTurnedOff(errors.get(node.node_id)),
+  );
   if (silent.length === 0)
     return failed.map(({ node_id: id }) => escapeInvisible(`${describe(id)}. The deployment continues without its answer`));
   throw refusal(

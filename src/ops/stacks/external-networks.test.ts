@@ -93,6 +93,14 @@ test('if every node has the network, a service may run on each of them', async (
   assert.equal((await deploy({ machine: 'laptop' })).pin, 'node.id in (a, b)');
 });
 
+test('a new service is not deployed without its network, while a node that may have it does not respond', async () => {
+  const { deploy, read } = await cluster({ a: [] });
+  await assert.rejects(deploy({ machine: 'a' }), { message: /could not ask b whether/, next: /--ignore-data-on b/ });
+  assert.equal(await read('service', 'web'), undefined);
+  assert.equal((await deploy({ machine: 'a', ignoreDataOn: ['b'] })).networks, undefined);
+  assert.equal((await (await cluster({ a: proxy() })).deploy({ machine: 'a' })).pin, 'node.id==a');
+});
+
 test('a service stays attached while its node does not respond, and is detached with a warning when the network is removed', async () => {
   const { agents, deploy } = await cluster({ a: [], b: proxy({ has_ipv6: true, is_internal: true }) });
   const { record } = await deploy();

@@ -3,20 +3,29 @@
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
-import { type Attachments, decideAttachments, type NetworkFacts, nodesToAsk } from '#plan/stacks/external-networks.ts';
-import { askAll } from './existing.ts';
+import { type Attachments, decideAttachments, type NetworkFacts, nodesToAsk, undecidedOn } from '#plan/stacks/external-networks.ts';
+import { ignoring, refusal } from '#plan/stacks/existing-data.ts';
+import { askAll, isTurnedOff } from './existing.ts';
 
-/** Returns what the services get, and yields what the user must know of it. Throws as `decideAttachments`. */
+/**
+ * Returns what the services get, and yields what the user must know of it.
+ * Throws as `decideAttachments`, and `invalid_argument` if a new service may need a network of a node that does not answer.
+ */
 export async function* findAttachments(context: AgentsContext, facts: NetworkFacts): AsyncGenerator<MessageEvent, Attachments['attached']> {
   const { mayGrant, named, present } = facts;
   const nodes = nodesToAsk(facts);
   const { answers, errors } = await askAll(context, mayGrant ? nodes : [], (agents, id, signal) => agents.externalNetworks(id, signal));
   const { attached, notes, warnings } = decideAttachments(facts, answers);
   const names = [...new Set([...named.values()].flat().map(({ name }) => name))].join(', ');
-  for (const [id, { message }] of errors)
-    warnings.push(
-      `could not ask ${id} whether its Docker has the network ${names}: ${message}. The deployment continues without its answer`,
-    );
+  for (const node of nodes) {
+    const error = errors.get(node.node_id);
+    if (!error) continue;
+    const problem = `could not ask ${node.node_id} whether its Docker has ${names ? `the network ${names}` : 'shared networks'}: ${error.message}`;
+    if (node === facts.replacedOn) throw refusal(problem, 'Deploy again when the node responds');
+    if (!isTurnedOff(error) && undecidedOn(node, facts, attached))
+      throw refusal(problem, `Deploy again when the node responds. If it has no such network, add ${ignoring([node])}`);
+    warnings.push(`${problem}. The deployment continues without its answer`);
+  }
   if (!mayGrant && nodes.length > 0 && present.length === 0)
     notes.push(
       `The network ${names} connects only stacks. If containers outside of the cluster use it, ask an operator to deploy the stack`,

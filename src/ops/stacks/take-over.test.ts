@@ -10,6 +10,7 @@ import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
+import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
 import type { ComposeContainer } from '#plan/volumes/outside-writers.ts';
 import { deleteStack } from './delete.ts';
 import { type DeployInput, deployStack, diffStack } from './deploy.ts';
@@ -19,7 +20,7 @@ const at = '2026-12-01T00:00:00Z';
 const hash = (digit: string): string => `sha256:${digit.repeat(64)}`;
 const anonymous = 'f'.repeat(64);
 const takeOver = { timeoutMs: 60_000 };
-const common = { project: 'my_shop', is_here: true, is_running: true, restart: 'always', digests: [], written: [] };
+const common = { project: 'my_shop', is_here: true, is_running: true, restart: 'always', digests: [], written: [], files: [], ports: [] };
 const files = { db: { image: 'postgres:17', volumes: ['data:/data', '/cache'] }, web: { image: 'web', depends_on: ['db'] } };
 
 /** Creates the nodes `a` and `b`. Docker Compose runs `files` on `a`. */
@@ -39,7 +40,7 @@ async function cluster() {
     writers: ['db-1'],
     uses: [{ ...use, target }],
   }));
-  const node = { containers: [db, web], foreign };
+  const node = { containers: [db, web], foreign, networks: [] as ExternalNetwork[] };
   const registry: { answer: ImageAnswer } = { answer: { digest: `postgres@${hash('b')}` } };
   const openSecrets: SecretsContext['openSecrets'] = async () =>
     Object.assign(await base.openSecrets(), { digestsOf: async (_: string, tags: readonly unknown[]) => tags.map(() => registry.answer) });
@@ -89,6 +90,7 @@ test('the services get the node, the images and all volumes of their containers,
     [anonymous, 'my_shop_data'].map((source) => [source, true]),
   );
   assert.deepEqual([db.run?.pinned_image, web.run?.image], [`postgres:17@${hash('a')}`, hash('2')]);
+  assert.deepEqual([db.run?.hostname, web.run?.hostname], ['1'.repeat(12), undefined]);
   assert.deepEqual([db.placement?.constraints, web.placement?.constraints], [['node.id in (a)'], ['node.id in (a)']]);
   assert.deepEqual(
     (await takeover()).containers.map(({ image, name, stage }) => [name, stage, image]),
@@ -143,12 +145,37 @@ test('if the files do not match the containers, nothing is written', async () =>
   await assert.rejects(deploy({ takeOver }), { message: /stranger on a writes to my_shop_data/ });
 });
 
+test('a project with other files, ports or networks than those of the deployment is refused', async () => {
+  const { deploy, node, web } = await cluster();
+  const containers = ['my_shop', 'edge'].map((project) => ({ project, service: 'web' }));
+  node.networks.push({ name: 'my_shop_default', has_ipv6: false, is_internal: false, containers });
+  Object.assign(web, { files: ['/my_shop/compose.yaml', '/my_shop/prod.yaml'], ports: [80] });
+  await assert.rejects(deploy({ takeOver }), { message: /web shares the network my_shop_default/ });
+  containers.pop();
+  await assert.rejects(deploy({ takeOver }), { message: /created with \/my_shop\/prod.yaml/ });
+  web.files.pop();
+  await assert.rejects(deploy({ takeOver }), { message: /publishes port 80/ });
+  await deploy({ takeOver, services: { ...files, web: { image: 'web', ports: ['80:80'] } } });
+});
+
+test('a name that a stopped container of the project has is only an alias, until that is renamed', async () => {
+  const { db, deploy, node, service, web } = await cluster();
+  Object.assign(node, { containers: [Object.assign(web, { is_running: false })], foreign: [] });
+  const services = { web: { image: db.image, container_name: web.name } };
+  assert.match((await deploy({ services })).said, /a container of Docker Compose has that name/);
+  assert.equal((await service('shop-web')).run?.container_name, undefined);
+  web.name = 'old';
+  await deploy({ services });
+  assert.equal((await service('shop-web')).run?.container_name, 'web-1');
+});
+
 test('after stack delete, only the same stack takes the containers again, and keeps their first state for the way back', async () => {
   const { context, deploy, finish, takeover } = await cluster();
   await deploy({ takeOver });
   const { containers } = await takeover();
   await finish();
   await collect(deleteStack(context, { stack: 'shop', force: true }));
+  await assert.rejects(handBackStack(context, { stack: 'shop' }), { message: /the stack was deleted/ });
   await assert.rejects(deploy({ takeOver, stack: 'other' }), { next: /stack hand-back shop/ });
   await deploy({ takeOver });
   assert.deepEqual((await takeover()).containers, containers);

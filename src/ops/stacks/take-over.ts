@@ -1,6 +1,7 @@
 // The part of a deployment that finds the containers of Docker Compose for its files, and requests their takeover.
 // Guarantees: only `requestTakeover` writes. Only the machine of the command is asked, and the nodes that the operator names.
 import type { Conversion } from '#compose/convert.ts';
+import type { ComposeBundle } from '#compose/bundle.ts';
 import { count } from '#model/core/count.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -20,13 +21,17 @@ import { modRevisionOf, recordIn } from '#plan/core/entries.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { type ExistingFacts, ignoring, refusal, searchFor } from '#plan/stacks/existing-data.ts';
+import { mayRun } from '#plan/stacks/paths.ts';
 import {
   checkMounts,
   checkProject,
+  checkSources,
+  hostnameOf,
   type OldProject,
   oldDigestOf,
   type PlannedTakeover,
   projectAmong,
+  withOldHostname,
   withOldImage,
   withTakenImage,
 } from '#plan/stacks/takeover.ts';
@@ -105,14 +110,18 @@ export async function* findOldProject(
   return { node, containers, last, data: await withAgents(context, ask) };
 }
 
-/** Returns the services with the images of the containers that they are about to replace. Throws as `checkMounts` and `withOldImage`. */
+/**
+ * Returns the services with the images and host names of the containers that they are about to replace. Throws as `checkMounts`,
+ * `checkSources` and `withOldImage`.
+ */
 export async function withOldImages(
   context: SecretsContext,
-  stack: string,
+  { bundle, stack }: { bundle: ComposeBundle; stack: string },
   old: OldProject,
   { builds, services }: Conversion,
 ): Promise<Service[]> {
   checkMounts(old, services);
+  checkSources(old, services, Object.keys(bundle.files));
   const files = { services, built: builds.map(({ image }) => image) };
   const pulled = services.filter((one) => oldDigestOf(old, one, files) !== undefined);
   const answers = await askRegistries(
@@ -123,11 +132,12 @@ export async function withOldImages(
   return services.map((service) => {
     // With containerd's image store, an image that no registry has gets a digest too.
     const isRefused = 'refusal' in (answers.get(service.name) ?? {});
-    return withOldImage(old, service, files, isRefused ? undefined : oldDigestOf(old, service, files));
+    const withData = old.containers.filter(({ record, written }) => record === service.name && written.length > 0);
+    return withOldImage(old, withOldHostname(service, withData), files, isRefused ? undefined : oldDigestOf(old, service, files));
   });
 }
 
-/** Returns the services of a later deployment with the images that they have by id since the takeover, and says so. */
+/** Returns the services of a later deployment with their host names of the takeover, and the images that they have by id since then. */
 export function* withTakenImages(
   takeover: Takeover,
   { pullPolicies, services }: Conversion,
@@ -143,11 +153,31 @@ export function* withTakenImages(
       type: 'note',
       message: `service/${one.name} keeps the image ${imageNameOf(one)} that it had with Docker Compose. ${otherwise}`,
     };
-  return kept;
+  return kept.map((service) => {
+    const { hostname } = present.find(({ name }) => name === service.name)?.run ?? {};
+    return withOldHostname(
+      service,
+      takeover.containers.filter((one) => hostnameOf(one) === hostname),
+    );
+  });
 }
 
 /** Writes the record of a takeover. Throws `invalid_argument` if a node has reported invalid containers, and `conflict`. */
 export async function requestTakeover(context: OpContext, { record, replaces }: PlannedTakeover): Promise<void> {
   const value = encodeRecord(validated('takeover', { ...record, since: timestamp(context.clock.now()) }));
   await commitWrite(context, { key: keyOf(context.clusterId, 'takeover', record.stack), expect: replaces, value });
+}
+
+/** Returns the names of the containers that Docker Compose has for the files, on the nodes that answer. */
+export async function findOldNames(context: AgentsContext, facts: ExistingFacts): Promise<string[]> {
+  const { desired, ignoreDataOn = [], mayGrant, project, stack } = facts;
+  const naming = desired.filter(
+    ({ name, run }) => run?.container_name !== facts.present.find((one) => one.name === name)?.run?.container_name,
+  );
+  const nodes = facts.nodes
+    .filter(({ last_heartbeat: seen, node_id: id }) => mayGrant && seen !== undefined && !ignoreDataOn.includes(id))
+    .filter((node) => naming.some((one) => mayRun(one, node, facts)));
+  const query = { projects: [stack, project.name], directory: project.directory };
+  const { answers } = await askAll(context, nodes, (agents, id, signal) => agents.findContainers(id, query, signal));
+  return [...answers.values()].flat().map(({ name }) => name);
 }

@@ -6,6 +6,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { deployStack } from './deploy.ts';
 
 const at = '2026-12-01T00:00:00Z';
@@ -21,7 +22,10 @@ async function cluster(nodes: Record<string, MemoryNode> = { a: {} }) {
     const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
     const image_volumes = { web: [] };
     const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files, image_volumes };
-    const { events } = await collect(deployStack(context, { stack, bundle }));
+    const run = (confirmed: string[]) => collect(deployStack(context, { stack, bundle, confirmed }));
+    const { events } = await run([]).catch((error: Error) =>
+      error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
+    );
     return events.flatMap((event) => (event.type === 'warning' && !event.message.startsWith('could not ask') ? event.message : []));
   };
   const routes = async () =>
@@ -126,14 +130,15 @@ test('there is no warning if the labels are off, or if a Traefik may share a net
   assert.equal(await warns(`${web([host])}, who: { image: traefik/whoami }`), true);
   assert.equal(await warns(`${web([host])}, edge: { image: traefik, networks: [proxy] }`), true);
   assert.equal(await warns(shared, { a: { traefikNetworks: ['other'] } }), true);
-  for (const network of ['proxy', 'host']) assert.equal(await warns(shared, { a: { traefikNetworks: [network] } }), false);
+  assert.equal(await warns(shared, { a: { traefikNetworks: ['proxy'] } }), true, 'the service is not attached');
+  assert.equal(await warns(shared, { a: { traefikNetworks: ['host'] } }), false);
+  const networks = [{ name: 'proxy', has_ipv6: false, is_internal: false, containers: [] }];
+  assert.equal(await warns(shared, { a: { traefikNetworks: ['proxy'], networks } }), false);
   const { deploy } = await cluster();
   await deploy('traefik: { image: own, networks: [proxy] }', 'edge');
   assert.deepEqual(await deploy(shared), []);
 });
 
-test("if a node does not respond, only the stack's own networks are known to have no Traefik", async () => {
-  const { deploy } = await cluster({});
-  assert.deepEqual(await deploy(web([host], 'networks: [proxy]')), []);
-  assert.notDeepEqual(await deploy(web([host])), []);
+test('a node that does not respond has no Traefik for a service without a network of Docker', async () => {
+  assert.notDeepEqual(await (await cluster({})).deploy(web([host])), []);
 });

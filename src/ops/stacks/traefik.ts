@@ -6,7 +6,7 @@ import type { Service } from '#model/core/generated.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { readRecords } from '#ops/store/read.ts';
-import { mayReach, traefikNetworksOf } from '#plan/stacks/traefik.ts';
+import { mayReach, mayReachFromOutside, traefikNetworksOf } from '#plan/stacks/traefik.ts';
 
 const limits = { limitMs: 10_000, atOnce: 32 };
 
@@ -20,10 +20,10 @@ export async function* warnOfUnreadLabels(
   if (traefik.size === 0) return;
   const all = [...services, ...others];
   const inCluster = [...traefikNetworksOf(all), ...((await context.stackView?.traefikNetworks()) ?? [])];
-  const unread = services.filter((one) => traefik.has(one.name) && !mayReach(inCluster, false, one, all));
+  const unread = services.filter((one) => traefik.has(one.name) && !mayReach(inCluster, one, all));
   if (unread.length === 0) return;
   const { isPartial, networks } = await askNodes(context, stack);
-  for (const service of unread.filter((one) => !mayReach(networks, isPartial, one, all))) {
+  for (const service of unread.filter((one) => !mayReachFromOutside(networks, isPartial, one, all))) {
     const found = traefik.get(service.name);
     for (const message of found ? describe(project.services.get(service.name) ?? service.name, found) : [])
       yield { type: 'warning', message };

@@ -36,6 +36,7 @@ const notInheritedOfRun = [
   'command',
   'host_port',
   'image_volumes',
+  'post_start',
   'publish',
   'restart_policy',
   'tty',

@@ -31,6 +31,8 @@ export interface Attachment {
 export interface NetworkFacts extends ExistingFacts {
   /** By the name of the record. */
   named: ReadonlyMap<string, readonly NamedNetwork[]>;
+  /** In a takeover: the node with the containers. */
+  replacedOn?: Node | undefined;
 }
 
 export interface Attachments {
@@ -59,11 +61,17 @@ export function nodesToAsk(facts: NetworkFacts): Node[] {
   const services = facts.desired.filter(({ name }) => facts.named.get(name)?.length);
   return facts.nodes.filter(
     (node) =>
-      node.last_heartbeat !== undefined && !facts.ignoreDataOn?.includes(node.node_id) && services.some((one) => mayRun(one, node, facts)),
+      node === facts.replacedOn ||
+      (node.last_heartbeat !== undefined &&
+        !facts.ignoreDataOn?.includes(node.node_id) &&
+        services.some((one) => mayRun(one, node, facts))),
   );
 }
 
-/** Decides the attachments from the answers of `nodesToAsk`. Throws `invalid_argument` if the operator must choose a node. */
+/**
+ * Decides the attachments from the answers of `nodesToAsk`. Throws `invalid_argument` if the operator must choose a node, and as
+ * `refuseLostNetworks`.
+ */
 export function decideAttachments(facts: NetworkFacts, answers: Answers): Attachments {
   const result: Attachments = { attached: new Map(), notes: [], warnings: [] };
   const pinned = new Map<Service, Node[]>();
@@ -81,7 +89,30 @@ export function decideAttachments(facts: NetworkFacts, answers: Answers): Attach
       result.attached.set(other.name, { networks: [], constraint: constraintFor(idsOf(nodes)).constraint ?? '' });
       pinned.set(other, nodes);
     }
+  refuseLostNetworks(facts, answers.get(facts.replacedOn?.node_id ?? '') ?? [], result.attached);
   return { ...result, warnings: [...new Set([...result.warnings, ...hiddenNames(facts, answers, pinned, result.attached)])] };
+}
+
+/** Throws `invalid_argument` if an old container shares a network with other programs, and its service would not. */
+function refuseLostNetworks(facts: NetworkFacts, found: readonly ExternalNetwork[], attached: Attachments['attached']): void {
+  for (const network of found.filter((one) => othersOn(one, facts).length > 0)) {
+    const own = network.containers.filter((one) => !othersOn(network, facts).includes(one));
+    for (const [record, service] of facts.project.services) {
+      if (!own.some((one) => one.service === service) || attached.get(record)?.networks.some(({ name }) => name === network.name)) continue;
+      throw refusal(
+        `the container of ${service} shares the network ${network.name} with other containers, which would not reach ${record}`,
+        `Give the service that network in the compose file, with name: ${network.name} in its entry under networks. Or remove those containers from it`,
+      );
+    }
+  }
+}
+
+/** Checks whether a new service could run on a node, and has an external network that was found on no other one. */
+export function undecidedOn(node: Node, facts: NetworkFacts, attached: Attachments['attached']): boolean {
+  const isNew = ({ name }: Service): boolean => !attached.has(name) && !facts.present.some((one) => one.name === name);
+  return facts.desired.some(
+    (one) => isNew(one) && facts.named.get(one.name)?.some(({ isExternal }) => isExternal) && mayRun(one, node, facts),
+  );
 }
 
 /** Returns the service with the constraint of its attachment. */

@@ -77,7 +77,7 @@ test('the old containers stop after all records are written, and the stack start
   assert.equal(cluster.after(400, web), 'stopping');
   assert.equal(cluster.status('shop-db')?.blocked[0]?.reason, 'held_for_takeover');
   cluster.answer = () => ({ state: 'done' });
-  assert.deepEqual([cluster.after(0), cluster.tasks, cluster.tables.orders.size], ['running', ['take_over'], 0]);
+  assert.deepEqual([cluster.after(10), cluster.tasks, cluster.tables.orders.size], ['running', ['take_over'], 0]);
 });
 
 test('without a record, a grant or a usable node, the takeover ends and has stopped nothing', () => {
@@ -117,6 +117,14 @@ test('a crash loop ends the takeover early, but only a minute after the other se
   assert.equal(cluster.after(100), 'starting');
   cluster.becomesReady = ({ service }) => service === 'shop-db';
   assert.deepEqual([cluster.after(30), cluster.after(30), cluster.takeover.failed_service], ['starting', 'returned', 'shop-web']);
+});
+
+test('an app that crashes soon after it was ready ends the takeover', () => {
+  const cluster = new TakenCluster();
+  assert.equal(cluster.after(2, db, web), 'starting');
+  cluster.becomesReady = () => false;
+  cluster.crash('shop-web');
+  assert.deepEqual([cluster.after(60), cluster.takeover.failed_service], ['returned', 'shop-web']);
 });
 
 test('the old containers start only after the last instance has ended, and a failure to start them is recorded', () => {

@@ -30,6 +30,8 @@ interface Step extends Partial<Pick<Takeover, 'failed_service' | 'message' | 'ph
 const preparingMs = 300_000;
 /** After the services that an app may need are ready, its crashes count only after this time. */
 const lastChanceMs = 60_000;
+/** An app without a health check is ready at once, and often crashes only when it calls its database. */
+const steadyMs = 10_000;
 const failureShownMs = 86_400_000;
 const longestText = 1024;
 
@@ -150,7 +152,7 @@ function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress 
 }
 
 function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
-  const { memory, monotonicMs, tables } = context.snapshot;
+  const { memory, monotonicMs, nowMs, tables } = context.snapshot;
   const names = Object.keys(takeover.services);
   const instances = names.flatMap((name) => [...(tables.instances.get(name)?.values() ?? [])]);
   const isCrashing = (name: string): boolean =>
@@ -168,7 +170,9 @@ function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
     const mayRecover = entry !== undefined && entry.record.kind !== 'job' && isCrashing(name) && !isSettled;
     return progress.state === 'done' ? [] : [{ name, ...progress, ...(mayRecover && { state: 'waiting' }) }];
   });
-  return first ? waitFor(context, takeover, [first, ...others], 1000 * takeover.timeout_s) : { phase: 'running' };
+  if (first) return waitFor(context, takeover, [first, ...others], 1000 * takeover.timeout_s);
+  const leftMs = Math.max(...instances.map(({ key }) => (memory.readySinceMs.get(key) ?? -Infinity) + steadyMs - monotonicMs));
+  return leftMs > 0 ? { message: 'checking that the services stay ready', retryAt: nowMs + leftMs } : { phase: 'running' };
 }
 
 /** Deletes the services, grants and policies of the stack, each in an action of its own. Returns undefined when nothing of it can run. */
@@ -182,7 +186,7 @@ function deleteStack(context: PlanContext, { services: first, stack }: Takeover)
   const groups = [
     ...names.map((name) => [services.get(name), grants.get(name)].filter((one) => one !== undefined)),
     ...[...policies.values()]
-      .filter(({ record }) => record.stack === stack || (record.stack !== undefined && names.includes(record.target_service)))
+      .filter(({ record }) => record.stack === stack)
       .sort(byKey)
       .map((one) => [one]),
   ].filter((entries) => entries.length > 0);

@@ -1,9 +1,10 @@
 // Decides which containers of Docker Compose a stack replaces, and what its services keep of them. Pure.
-// Guarantees: each service gets the image of its container, and all data to which that can write. Otherwise the deployment is refused.
+// Guarantees: each service gets the image and ports of its container, and all data to which that can write. Otherwise it is refused.
 import { dependenciesOf } from '#model/apps/defaults.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Node, Service, Takeover, Volume } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
 import { type OldContainer, takenOverSuffix } from '#model/stacks/takeover.ts';
 import { registryTagOf, withPin } from '#plan/databases/kept-image.ts';
 import { fullReference, isTagged, repositoryOf } from '#plan/images/reference.ts';
@@ -123,6 +124,45 @@ export function checkMounts({ containers, data }: OldProject, services: readonly
   }
 }
 
+/**
+ * Throws `invalid_argument` if the project was started with other files or variables. `files`: the paths that the deployment has read.
+ * Only the names of files count, because the command may run in another directory.
+ */
+export function checkSources({ containers }: OldProject, services: readonly Service[], files: readonly string[]): void {
+  const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
+  const recreate = 'Otherwise run docker compose up --detach --force-recreate first';
+  for (const { files: used, name, ports, record } of containers.filter((one) => one.is_running)) {
+    const file = used.find((path) => !files.some((one) => nameOf(one) === nameOf(path)));
+    if (file !== undefined)
+      throw refusal(
+        `the container ${name} was created with ${file}, which this deployment does not read`,
+        `Name the same files as for Docker Compose, with -f and --env-file. ${recreate}`,
+      );
+    const published = machinePortsOf(services.find((one) => one.name === record)?.run);
+    const port = ports.find((number) => !published.some((one) => one.port === number));
+    if (port !== undefined)
+      throw refusal(
+        `the container ${name} publishes port ${port}, which ${record} would not`,
+        `Set the same variables as for Docker Compose. ${recreate}`,
+      );
+  }
+}
+
+/**
+ * Returns the service with the default host name of its only container, if that has data: apps such as RabbitMQ keep their data under it.
+ * `containers`: those that it replaces; in a later deployment, those whose host name it has.
+ */
+export function withOldHostname(service: Service, containers: readonly { id: string }[]): Service {
+  const { mode, replicas = 1, run } = service;
+  const [only, other] = containers;
+  const isNamed = run?.hostname !== undefined || run?.network === 'host' || run?.join?.network;
+  if (!run || !only || other || isNamed || mode === 'global' || replicas > 1) return service;
+  return { ...service, run: { ...run, hostname: hostnameOf(only) } };
+}
+
+/** Returns the host name that Docker gives a container. */
+export const hostnameOf = ({ id }: { id: string }): string => id.slice(0, 12);
+
 /** The services of the compose files, and the names of the images that these build. */
 export interface FileImages {
   services: readonly Service[];
@@ -211,7 +251,7 @@ function stagesByService(services: readonly Service[]): Map<string, number> {
 
 /** Returns what the old containers would not match, or disturb, if they started again. `services`, `volumes`: those of the cluster. */
 export function changesSince(
-  { node_id: node, services: revisions, stack }: Takeover,
+  { node_id: node, phase, services: revisions, stack }: Takeover,
   containers: readonly ComposeContainer[],
   { services, volumes }: { services: readonly Service[]; volumes: readonly Volume[] },
 ): string[] {
@@ -219,6 +259,7 @@ export function changesSince(
   const written = new Set(containers.flatMap((one) => one.written.map(({ source }) => source)));
   const isOfStack = (name: string): boolean => Object.hasOwn(revisions, name) || own.some((one) => one.name === name);
   return [
+    ...(phase === 'running' && own.length === 0 ? ['the stack was deleted, and may have had other images before'] : []),
     ...own.filter((one) => revisionOf(one) !== revisions[one.name]).map(({ name }) => `${name} has another image or other settings`),
     ...volumes.flatMap(({ node_id: id, service, sources }) => {
       if (isOfStack(service)) return id === node ? [] : `the current data of ${service} is on ${id}`;

@@ -42,9 +42,18 @@ export function traefikNetworksOf(services: readonly Service[]): string[] {
   });
 }
 
-/** Checks whether a Traefik on one of these networks reaches a service. `isPartial`: a node has not reported its networks. */
-export function mayReach(networks: readonly string[], isPartial: boolean, service: Service, all: readonly Service[]): boolean {
+/** Checks whether a Traefik of the cluster on one of these networks reaches a service. */
+export function mayReach(networks: readonly string[], service: Service, all: readonly Service[]): boolean {
   const own = networksOf(service, all);
-  if (networks.length > 0 && [...networks, ...own].includes(hostNetwork)) return true;
-  return own.some((name) => networks.includes(name) || (isPartial && !name.startsWith(`${service.stack}_`)));
+  return networks.length > 0 && ([...networks, ...own].includes(hostNetwork) || own.some((name) => networks.includes(name)));
+}
+
+/** Checks whether another program's Traefik reaches a service, which needs a network of Docker. `isPartial`: a node has not answered. */
+export function mayReachFromOutside(networks: readonly string[], isPartial: boolean, service: Service, all: readonly Service[]): boolean {
+  const attached = all.flatMap(
+    ({ name, run }) => ([service.name, service.run?.join?.service].includes(name) && run?.external_networks) || [],
+  );
+  const shared = networks.filter((network) => network === hostNetwork || attached.some(({ name }) => name === network));
+  if (networksOf(service, all).includes(hostNetwork)) return isPartial || networks.length > 0;
+  return shared.length > 0 || (isPartial && attached.length > 0);
 }

@@ -30,6 +30,10 @@ export interface ComposeContainer extends Pick<OldContainer, 'id' | 'is_running'
   digests: string[];
   /** Its writable volumes and bind mounts, without system paths. */
   written: { source: string; target: string }[];
+  /** The compose files and env files with which it was created, if they still exist. */
+  files: string[];
+  /** The fixed ports of the machine that it publishes. */
+  ports: number[];
 }
 
 /** A path that exists, or a volume that the cluster did not create. */
@@ -85,7 +89,8 @@ export function isForeignData(value: unknown): value is ForeignData {
 export function isComposeContainer(value: unknown): value is ComposeContainer {
   const isImage = (one: unknown): boolean => typeof one === 'string' && imageReference.test(one);
   const isMount = (one: unknown): boolean => isObject(one) && isSource(one['source']) && isPath(one['target']);
-  const { digests, image, image_id: id, name, project, service, written } = isObject(value) ? value : {};
+  const { digests, files, image, image_id: id, name, ports, project, service, written } = isObject(value) ? value : {};
   const hasImage = isImage(image) && typeof id === 'string' && isImageId(id) && isListOf(isImage, digests);
-  return [name, project, service].every(isName) && hasImage && isListOf(isMount, written);
+  const hasSources = isListOf(isPath, files) && isListOf(Number.isInteger, ports);
+  return [name, project, service].every(isName) && hasImage && hasSources && isListOf(isMount, written);
 }

@@ -1,7 +1,7 @@
 // The interface of the agent's parts. agent.ts has the list of them.
 // Guarantees: parts start, follow and close one after another, in the order of the list. No pass runs before the last part has started, or
 // after the first has begun to close. A part that fails to close keeps no other part open.
-import type { ClusterMeta, Node } from '#model/core/generated.ts';
+import type { ClusterMeta, Node, ServiceAddress } from '#model/core/generated.ts';
 import type { DesiredState } from '#plan/apps/instances/remembered.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
@@ -57,6 +57,7 @@ export interface StoreReading {
   restore?: ClusterMeta['restore'];
   /** Only while the store is trusted, but also without a session. */
   callRules?: CallRules;
+  addresses?: readonly ServiceAddress[];
   leaseS: number;
   heartbeatS: number;
   eventsTtlS: number;

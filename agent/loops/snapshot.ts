@@ -190,7 +190,7 @@ export class SnapshotMaker {
 
   async #packetFilter(
     { networks, processes }: Machine,
-    { desired, nodeDeleted, serviceRange, trustLevel }: StoreReading,
+    { addresses, desired, nodeDeleted, serviceRange }: StoreReading,
     busy: ReadonlySet<string>,
     processUsers: NodeSnapshot['processUsers'],
   ): Promise<PacketFilterSnapshot | undefined> {
@@ -219,7 +219,7 @@ export class SnapshotMaker {
       range: serviceRange,
       sidecars,
       isNodeDeleted: nodeDeleted === true,
-      isTrusted: trustLevel === 'trusted',
+      addresses,
     });
   }
 

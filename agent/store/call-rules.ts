@@ -1,8 +1,8 @@
-// Reads the policies and networks of the cluster, for calls that stay in the kernel.
+// Reads the policies, and the addresses and networks of the services, for the firewall.
 // Guarantees: an unreadable record keeps its last valid version. The result is the same object until the cluster's record, a policy or the
 // networks of a service change.
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import type { ClusterMeta } from '#model/core/generated.ts';
+import type { ClusterMeta, ServiceAddress } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
 import type { CallRules } from '#plan/network/firewall/local-targets.ts';
@@ -20,6 +20,11 @@ export class CallRulesReader {
   constructor(clusterId: string) {
     this.#policies = new LastValid(clusterId, 'policy');
     this.#addresses = new LastValid(clusterId, 'service-address');
+  }
+
+  /** Returns the addresses of the services, as of the last `read`. */
+  get addresses(): readonly ServiceAddress[] {
+    return this.#addresses.records();
   }
 
   read(mirror: Pick<Mirror, 'entries'>, meta: ClusterMeta): CallRules {
@@ -45,6 +50,7 @@ class LastValid<K extends 'policy' | 'service-address'> {
   readonly #clusterId: string;
   readonly #prefix: string;
   #read = new Map<string, { kv: KeyValue; record: RecordByKind[K] | undefined }>();
+  #records: RecordByKind[K][] = [];
 
   constructor(clusterId: string, kind: K) {
     this.#clusterId = clusterId;
@@ -57,7 +63,7 @@ class LastValid<K extends 'policy' | 'service-address'> {
   }
 
   records(): RecordByKind[K][] {
-    return [...this.#read.values()].map(({ record }) => record).filter((record) => record !== undefined);
+    return this.#records;
   }
 
   /** Reads the records again, and returns whether any has changed. */
@@ -65,6 +71,7 @@ class LastValid<K extends 'policy' | 'service-address'> {
     const kvs = [...mirror.entries(this.#prefix)];
     if (kvs.length === this.#read.size && kvs.every((kv) => this.#read.get(kv.key)?.kv === kv)) return false;
     this.#read = new Map(kvs.map((kv) => [kv.key, { kv, record: this.#recordOf(kv) }]));
+    this.#records = [...this.#read.values()].map(({ record }) => record).filter((record) => record !== undefined);
     return true;
   }
 

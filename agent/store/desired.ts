@@ -132,6 +132,7 @@ export class DesiredStateReader {
       meta: { key: meta.kv.key, modRevision: meta.kv.modRevision, record },
       restore: record.restore,
       callRules: this.#callRules.read(mirror, record),
+      addresses: this.#callRules.addresses,
     };
     return { ...common, trustLevel: 'trusted', reason: undefined, desired: this.#desired, ...records, conditions };
   }

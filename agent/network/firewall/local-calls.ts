@@ -45,7 +45,7 @@ export class LocalCalls implements Part {
     return async (work) => {
       if (!mayHaveLocalCalls(snapshot, work)) return 0;
       const connections = await (listed ??= this.#connections().catch(() => undefined));
-      return connections && localInbound(snapshot, work, connections);
+      return connections && localInbound(snapshot, work, connections, this.#options.clock.monotonic());
     };
   }
 

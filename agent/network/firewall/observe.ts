@@ -1,5 +1,6 @@
 // Observes what the rules of the packet filter depend on: the table itself, the users of processes, and the ports for names.
 // Guarantees: once the packet filter has answered, a later failure to read it changes nothing, and no pass waits for it again.
+import { calledName } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { fixedAddressesIn } from '#plan/network/firewall/fixed-addresses.ts';
 import { withoutDockerChains } from '#plan/network/firewall/local-path.ts';
@@ -12,7 +13,6 @@ import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import { resolveUser } from '#agent/processes/users.ts';
 import { LastKnown } from './last-known.ts';
 import { NamesPorts, type SidecarState } from './names-ports.ts';
-import { addressesByName, ServiceAddresses } from './service-addresses.ts';
 import type { Part } from '#agent/core/part.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
@@ -30,18 +30,15 @@ export interface FilterQuestion {
   hasNftablesBackend: boolean;
   sidecars: readonly SidecarState[];
   isNodeDeleted: boolean;
-  /** Whether the store is trusted. */
-  isTrusted: boolean;
+  /** Undefined unless the store is trusted. */
+  addresses: readonly ServiceAddress[] | undefined;
 }
 
 export interface FilterObserverOptions {
-  interfaces: Pick<
-    AgentInterfaces,
-    'clock' | 'files' | 'findCaddyUid' | 'log' | 'packetFilter' | 'random' | 'sidecarUser' | 'store' | 'uid'
-  >;
+  interfaces: Pick<AgentInterfaces, 'clock' | 'files' | 'findCaddyUid' | 'packetFilter' | 'random' | 'sidecarUser' | 'uid'>;
   config: AgentConfig;
   paths: AgentPaths;
-  /** Called if the address of a service has changed, or if a program has removed rules. */
+  /** Called if a program has removed rules. */
   onChange: () => void;
 }
 
@@ -50,7 +47,6 @@ export class FilterObserver implements Part {
   readonly #interfaces: FilterObserverOptions['interfaces'];
   readonly #config: AgentConfig;
   readonly #resolvConf: string;
-  readonly #addresses: ServiceAddresses;
   readonly #ports: NamesPorts;
   readonly #networks: LastKnown<UnitNetwork>;
   readonly #lastAddresses: LastKnown<ServiceAddress>;
@@ -67,7 +63,6 @@ export class FilterObserver implements Part {
     this.#onChange = onChange;
     this.#config = config;
     this.#resolvConf = paths.resolvConf;
-    this.#addresses = new ServiceAddresses({ ...interfaces, clusterId: config.cluster.cluster_id, onChange });
     this.#ports = new NamesPorts(interfaces.files, paths.namesPorts, interfaces.random);
     this.#networks = new LastKnown(interfaces.files, paths.networks, ['service', 'subnet', 'gateway']);
     this.#lastAddresses = new LastKnown(interfaces.files, paths.addresses, ['service', 'address']);
@@ -76,7 +71,6 @@ export class FilterObserver implements Part {
   start(): void {
     const { packetFilter } = this.#interfaces;
     if (!packetFilter) return;
-    this.#addresses.open();
     this.#subscription = packetFilter.subscribe(() => {
       this.#changes++;
       this.#onChange();
@@ -85,12 +79,11 @@ export class FilterObserver implements Part {
 
   close(): void {
     this.#subscription?.cancel();
-    this.#addresses.close();
   }
 
   /** Returns the snapshot of the firewall; undefined if the agent must leave it alone. */
   async observe(question: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
-    const { cgroups, hasNftablesBackend, isNodeDeleted, isTrusted, networks, range, sidecars, users } = question;
+    const { cgroups, hasNftablesBackend, isNodeDeleted, networks, range, sidecars, users } = question;
     const { packetFilter, sidecarUser, uid } = this.#interfaces;
     if (!packetFilter) return undefined;
     await this.#look(packetFilter, range);
@@ -99,7 +92,7 @@ export class FilterObserver implements Part {
     // A table that this agent creates while the engine does not answer has no bridges.
     const isBlank = this.#view.known && this.#view.value.table === 'absent';
     const lastNetworks = (await this.#networks.after(networks)) ?? (isBlank ? await this.#networks.after([]) : undefined);
-    const addresses = (await this.#lastAddresses.after(isTrusted ? this.#addresses.records : undefined)) ?? [];
+    const addresses = (await this.#lastAddresses.after(question.addresses)) ?? [];
     return {
       view: hasNftablesBackend && this.#view.known ? { known: true, value: withoutDockerChains(this.#view.value) } : this.#view,
       hasNftablesBackend,
@@ -197,6 +190,18 @@ export class FilterObserver implements Part {
     if (packetFilter) return packetFilter;
     throw new PhotonError('filter_failed', 'mesh.packet_filter is false on this node');
   }
+}
+
+/** Returns the address of each service and extra port (`back:9443`). If one has two, all programs choose the same one. */
+function addressesByName(records: readonly ServiceAddress[]): ReadonlyMap<string, string> {
+  const found = new Map<string, string>();
+  for (const record of records) {
+    const { address, released_at: released } = record;
+    const name = calledName(record);
+    const other = found.get(name);
+    if (released === undefined && (other === undefined || address < other)) found.set(name, address);
+  }
+  return found;
 }
 
 async function cgroupsOf(filter: PacketFilter, names: readonly string[]): Promise<NonNullable<PacketFilterSnapshot['cgroups']>> {

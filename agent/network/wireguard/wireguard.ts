@@ -166,8 +166,8 @@ export class Wireguard implements WireguardPart {
         const problem = asPhotonError(err).describe();
         if (problem !== this.#problem) this.#options.log.error({ err }, 'could not update the WireGuard interface; retrying');
         this.#problem = problem;
+        // The tunnel may still work, so the last known connections stay.
         this.#fullAtMs = 0;
-        this.#connected = [];
       })
       .finally(() => {
         this.#running = undefined;

@@ -282,6 +282,14 @@ describe('with WireGuard', () => {
     await up(stack, 'spread', 'PRIMARY=node-2 UNUSED=none');
     assert.equal(new Set((await containersOf(stack, 'spread', 'sentinel')).map(({ machine }) => machine)).size, 2);
     await failOver(stack, 'spread');
+    const find = (service: string): Promise<Container> => containerOf(stack, 'spread', service);
+    const [primary, replica, [sentinel]] = [await find('primary'), await find('replica'), await containersOf(stack, 'spread', 'sentinel')];
+    const ask = (line: string) => (): Promise<string> =>
+      inside(sentinel ?? assert.fail(), `redis-cli -p 26379 sentinel ${line} cache | xargs`);
+    await becomes('the failover back', ask('failover'), 'OK');
+    await becomes('a write to the first primary', () => inside(primary, 'redis-cli set order 3'), 'OK');
+    await becomes('the replica to follow again', () => inside(replica, 'redis-cli get order'), '3');
+    assert.match(await ask('master')(), / num-slaves 1 /);
   });
 
   test('no container has restarted, and the report of the failed call has ended', async () => {

@@ -45,6 +45,25 @@ async function notesOn(...documents: object[]): Promise<string[]> {
 }
 
 describe('policy explain', () => {
+  it('names WireGuard only while both nodes route their containers to each other', async () => {
+    await putAs(context, keyOf('demo', 'cluster'), { ...meta, container_network: 'wireguard' });
+    for (const [name, node] of Object.entries({ front: 'n1', db: 'n2' })) {
+      await put('service', name, { name, protocol: 'tcp', ports: { tcp: 80 }, run: { image: name } });
+      await placed(name, node);
+    }
+    const remoteWith = async (connected: string[], conditions: object[] = []): Promise<string | undefined> => {
+      const public_key = `${'A'.repeat(43)}=`;
+      for (const node_id of ['n1', 'n2'])
+        await putAs(context, keyOf('demo', 'node', node_id), { node_id, ip: '10.0.0.1', wireguard: { public_key, connected }, conditions });
+      await ctl(context, 'policy', 'explain', 'front', 'db');
+      return context.printed.out.match(/(?<=remote +)\S.*/g)?.at(-1);
+    };
+    const outside = { type: 'outside_range', reason: 'outside_range', message: 'front is not routed', since: meta.created_at };
+    assert.match((await remoteWith(['n1', 'n2'])) ?? '', /WireGuard encrypts/);
+    assert.equal(await remoteWith([]), 'calls by name pass the sidecars; WireGuard has no direct path between n1 and n2');
+    assert.equal(await remoteWith(['n1', 'n2'], [outside]), 'calls by name pass the sidecars; node n1: front is not routed');
+  });
+
   it('shows how a call is secured, whether it is allowed, and both rules', async () => {
     await put('policy', 'all', { ...pair('all', '*', 'back'), mode: 'strict', mtls_required: true });
     await put('policy', 'no', { ...pair('no', 'front', 'back'), access: 'deny' });

@@ -51,7 +51,7 @@ function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
   const access = `access    ${isAllowed ? 'allowed' : 'denied'} by ${explanation.access_rule}`;
   if (!('mode' in explanation)) return [access];
   const { source, target, rule, mode, mtls_required: mtlsRequired, speaks, accepts, identified, enforced } = explanation;
-  const { local_node: node } = explanation;
+  const { between_nodes: network, local_node: node, remote_problem: problem } = explanation;
   const where = node === undefined ? `if all ready instances of ${target} are on the caller's node` : `on ${node}`;
   const unenforced = `${target} has no sidecar (mesh_mode none): nothing enforces its access, and calls to it are in plaintext`;
   return [
@@ -61,7 +61,7 @@ function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
     `inbound   ${target} accepts ${accepts.join(', ')}`,
     ...(explanation.local ? [`local     ${where}, TCP and UDP calls stay in the kernel and are not encrypted`] : []),
     ...(explanation.local_problem === undefined ? [] : [`local     no; ${explanation.local_problem}`]),
-    ...(explanation.between_nodes ? [`remote    ${betweenNodes[explanation.between_nodes]}`] : []),
+    ...(network ? [`remote    ${problem === undefined ? betweenNodes[network] : `calls by name pass the sidecars; ${problem}`}`] : []),
     isAllowed || identified ? access : `${access}; with ${speaks} the caller has no identity`,
     ...(enforced ? [] : [`${unenforced}${mode === 'strict' ? ', which strict mode refuses' : ''}`]),
   ];

@@ -3274,10 +3274,6 @@ export interface InstanceReport {
    */
   container_id?: string;
   container_address?: ContainerAddress;
-  /**
-   * A TCP port.
-   */
-  container_port?: number;
   listening_ports?: ListeningPorts;
   secret_versions?: SecretVersions;
   has_image_volumes?: HasImageVolumes;
@@ -4043,7 +4039,7 @@ export interface NodePolicy {
    */
   keep_secrets?: boolean;
   /**
-   * Whether calls between containers of the node may stay in the kernel, without encryption.
+   * Whether calls from and to the containers of the node may stay in the kernel, without mTLS.
    */
   local_calls?: boolean;
   /**
@@ -4405,7 +4401,7 @@ export interface NodePolicy1 {
    */
   keep_secrets?: boolean;
   /**
-   * Whether calls between containers of the node may stay in the kernel, without encryption.
+   * Whether calls from and to the containers of the node may stay in the kernel, without mTLS.
    */
   local_calls?: boolean;
   /**
@@ -6983,7 +6979,7 @@ export interface NodePolicy2 {
    */
   keep_secrets?: boolean;
   /**
-   * Whether calls between containers of the node may stay in the kernel, without encryption.
+   * Whether calls from and to the containers of the node may stay in the kernel, without mTLS.
    */
   local_calls?: boolean;
   /**

@@ -28,7 +28,11 @@ const unroutedCauses = {
   },
   no_path: {
     why: 'it is on another machine, to which WireGuard has no direct path',
-    next: `${placeTogether}, or open UDP port ${wireguardPort} between the machines; photoncloud-ctl doctor network tries each path`,
+    next: `${placeTogether}, or open UDP port ${wireguardPort} between the machines; wg show on a node lists the last handshakes`,
+  },
+  node: {
+    why: 'it is on another machine, and a condition of one of the two nodes keeps their containers apart',
+    next: `${placeTogether}, or resolve that condition, which photoncloud-ctl problems lists`,
   },
   sidecars: {
     why: 'these calls must pass the sidecars, which know only names',

@@ -53,8 +53,8 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
 function summarize(call: CallExplanation, isLocal: boolean): StackCall {
   const { source, target, environment, access, access_rule: rule, enforced, speaks } = call;
   if (!enforced) return { source, target, security: 'plain', rule: `${target} has no sidecar` };
-  if (access === 'allow')
-    return { source, target, security: isLocal ? 'local' : call.between_nodes === 'wireguard' ? 'wireguard' : speaks, rule };
+  const isRouted = call.between_nodes === 'wireguard' && call.remote_problem === undefined && call.local_problem === undefined;
+  if (access === 'allow') return { source, target, security: isLocal ? 'local' : isRouted ? 'wireguard' : speaks, rule };
   // Without a stack, so that the next deployment does not delete it.
   const policy = { policy_id: shortened(`allow-${source}-to-${target}`, 63), environment, source_service: source, target_service: target };
   return { source, target, security: 'refused', rule, allowing: { kind: documentKind('policy'), ...policy, access: 'allow' } };

@@ -4,7 +4,7 @@ import { calledProtocolOf, extraPortsOf, hasEveryPort } from '#model/network/por
 import { joinedNetworksOf, meshModeOf } from '#model/network/defaults.ts';
 import { anyMeshOf } from '#model/network/wireguard.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import type { ClusterMeta, Node, Service } from '#model/core/generated.ts';
+import type { ClusterMeta, Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
@@ -12,9 +12,10 @@ import { mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/pol
 import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
 import { networkLookup, type NetworksOf } from '#plan/network/policies/networks.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
+import { obstacleBetween } from '#plan/network/wireguard/obstacles.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
-import { type Found, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { type Found, listKind, readOne, readRecords } from '#ops/store/read.ts';
 import { readMeta } from './meta.ts';
 import { recordIn, recordsIn, keyIdsOf } from '#plan/core/entries.ts';
 
@@ -46,6 +47,8 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
   local_problem?: string;
   /** How these calls, and those to the address of a container, go between machines. Absent if they always pass the sidecars. */
   between_nodes?: 'wireguard' | 'sidecars';
+  /** Why they now pass the sidecars between nodes of both services, although the cluster has the WireGuard network. */
+  remote_problem?: string;
   /** Rules that open the target to callers without an identity. */
   anonymous_openings: { source: string; transports: Resolved['accepts']; rule: string }[];
 }
@@ -103,7 +106,8 @@ export async function explainCall(
   const [from, to] = [calling, found].map(recordIn);
   const local = isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
   const network = anyMeshOf(meta) === undefined ? 'sidecars' : 'wireguard';
-  const node = local && source !== target ? await sharedNode(context, source, target) : undefined;
+  const prefersNear = recordIn(derived)?.sites !== undefined || to?.traffic?.prefer_local === true;
+  const { shared: node, obstacle } = local ? await placesOf(context, source, target, prefersNear) : {};
   const detour = node?.conditions?.find(({ reason }) => reason === 'local_calls_off');
   const isLocal = local && source !== target && node?.policy?.local_calls !== false && !detour;
   const invalid = policies.filter(({ ok }) => !ok).flatMap(keyIdsOf);
@@ -124,6 +128,7 @@ export async function explainCall(
     ...(node && isLocal && { local_node: node.node_id }),
     ...(node && detour && { local_problem: `node ${node.node_id}: ${detour.message}` }),
     ...(local && { between_nodes: network }),
+    ...(network === 'wireguard' && obstacle !== undefined && { remote_problem: obstacle }),
     anonymous_openings: openings,
     warnings,
   };
@@ -147,12 +152,28 @@ function hasLocalPorts(service: Service): boolean {
   return hasEveryPort(service) || [calledProtocolOf(service), ...extraPortsOf(service).map((one) => one.protocol)].includes('tcp');
 }
 
-/** Returns the node with all ready instances of the target, if the source runs there too. */
-async function sharedNode(context: OpContext, source: string, target: string): Promise<Node | undefined> {
-  const [callers, called] = await Promise.all([readRecords(context, 'instance', [source]), readRecords(context, 'instance', [target])]);
-  const id = readyOnOneNode(called)[0]?.node_id;
-  if (id === undefined || !callers.some(({ node_id: other }) => other === id)) return undefined;
-  return readRecord(context, 'node', [id]);
+/**
+ * Returns as `shared` the node with all ready instances of the target, if the source runs there too, and the first obstacle to WireGuard
+ * between a node of the source and another one of the target.
+ */
+async function placesOf(
+  context: OpContext,
+  source: string,
+  target: string,
+  prefersNear: boolean,
+): Promise<{ shared?: Node | undefined; obstacle?: string | undefined }> {
+  const [callers, called, nodes] = await Promise.all([
+    readRecords(context, 'instance', [source]),
+    readRecords(context, 'instance', [target]),
+    readRecords(context, 'node'),
+  ]);
+  const nodesOf = (instances: readonly ServiceInstance[]): Node[] =>
+    nodes.filter(({ node_id: id }) => instances.some((one) => one.node_id === id && one.state !== 'gone'));
+  const [from, to] = [nodesOf(callers), nodesOf(called)];
+  const shared = source === target ? undefined : nodesOf(readyOnOneNode(called)).find((node) => from.includes(node));
+  if (prefersNear && to.length > 1) return { shared, obstacle: `the sidecars choose the nearest instance of ${target}` };
+  const [obstacle] = from.flatMap((one) => to.flatMap((other) => (one === other ? [] : (obstacleBetween(one, other) ?? []))));
+  return { shared, obstacle };
 }
 
 async function unknownService(context: OpContext, name: string): Promise<string> {

@@ -30,7 +30,6 @@ const observedFields = [
   'image_digest',
   'container_id',
   'container_address',
-  'container_port',
   'listening_ports',
   'exit_code',
   'ended_at',

@@ -61,7 +61,7 @@ test('an address that a machine only states is not admitted', () => {
 
 test("the node's containers are admitted, and the port of a mesh that is turned on later, while the nodes keep their rules", () => {
   assert.deepEqual(plan({ range: '10.208.0.0/18', meta: { container_network: 'wireguard' } }, ...current), [
-    'allow from 10.208.0.0/18',
+    'allow in on br-+ from 10.208.0.0/18',
     'allow 51830/udp',
   ]);
 });

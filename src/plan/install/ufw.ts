@@ -73,7 +73,8 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node, range }: Ufw
     ...new Set([
       ...nodes.map((source) => rule(source, hasStore ? [...ports, installPorts.storePeers] : ports)),
       ...networks.map((source) => rule(source, ports)),
-      ...(range === undefined ? [] : [`allow from ${range}`]),
+      // Only from bridges: a network of the machine may have the same addresses.
+      ...(range === undefined ? [] : [`allow in on br-+ from ${range}`]),
       ...(containerMeshOf(meta) === undefined ? [] : [`allow ${wireguardPort}/udp`]),
     ]),
   ];

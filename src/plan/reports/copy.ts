@@ -13,8 +13,8 @@ const stage = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, 
   number
 >;
 
-/** Applies a report to an instance's record; returns the same object if nothing changes. */
-export function withInstanceReport(record: ServiceInstance, report: InstanceReport): ServiceInstance {
+/** Applies a report to an instance's record; returns the same object if nothing changes. `port`: that of its container. */
+export function withInstanceReport(record: ServiceInstance, report: InstanceReport, port?: number): ServiceInstance {
   const seen = observedPart(report);
   const isBack = stage[seen.state] < stage[record.state];
   if (record.state === 'gone' || (isBack && record.state !== 'unhealthy')) return record;
@@ -26,8 +26,9 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
     container_port: _port,
     ...rest
   } = record;
+  const routed = seen.container_address !== undefined && port !== undefined && { container_port: port };
   // The controller marked it as unhealthy before it was ever ready.
-  const next = { ...rest, ...seen, ...withListeningPorts(record, seen.listening_ports), ...(isBack && { state: record.state }) };
+  const next = { ...rest, ...seen, ...routed, ...withListeningPorts(record, seen.listening_ports), ...(isBack && { state: record.state }) };
   return sameJson(next, record) ? record : next;
 }
 

@@ -44,12 +44,12 @@ describe('reports of instances', () => {
       cluster.put('container-range', { address, range: `${address}/18`, node_id: node }, address);
     confirm(cluster);
     const after = (address?: string): unknown[] => {
-      report(cluster, id, 'ready', { ...(address !== undefined && { container_address: address }), container_port: 80 });
+      report(cluster, id, 'ready', address === undefined ? {} : { container_address: address });
       cluster.copyReports();
       return [instance().container_address, instance().container_port];
     };
     for (const refused of ['10.208.64.2', '10.0.0.1', undefined]) {
-      assert.deepEqual(after('10.208.63.2'), ['10.208.63.2', 80]);
+      assert.deepEqual(after('10.208.63.2'), ['10.208.63.2', 8080]);
       assert.deepEqual(after(refused), [undefined, undefined]);
     }
   });

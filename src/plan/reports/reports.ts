@@ -83,7 +83,11 @@ function copyInstance(
   if (record.state === 'gone' || awaitsDecision(record, assignment.record)) return [];
   // The report may be much older than the last heartbeat, as it is only written after changes.
   const heartbeat = timeOf(report.reported_at) > timeOf(node.last_heartbeat) ? report.reported_at : node.last_heartbeat;
-  const next = withHeartbeat(record, withInstanceReport(record, withOwnAddress(tables, record, report)), heartbeat);
+  const next = withHeartbeat(
+    record,
+    withInstanceReport(record, withOwnAddress(tables, record, report), assignment.record.app?.container_port),
+    heartbeat,
+  );
   if (next === record) return [];
   const copy = copied(key, next, modRevision);
   return [{ ...copy, writes: [...copy.writes, ...reportedDataWrites(tables, { assignment, before: entry, after: next }, nowMs)] }];
@@ -91,7 +95,7 @@ function copyInstance(
 
 /** Removes a container's address from a report unless it lies in the range of the node: other nodes would send their calls there. */
 function withOwnAddress({ clusterId, invalid, ranges }: ClusterTables, record: ServiceInstance, report: InstanceReport): InstanceReport {
-  const { container_address: address, container_port: _port, ...rest } = report;
+  const { container_address: address, ...rest } = report;
   if (address === undefined) return rest;
   const start = rangeStartOf(address);
   const isUnknown = address === record.container_address && invalid.has(keyOf(clusterId, 'container-range', start));

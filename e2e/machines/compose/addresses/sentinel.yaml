@@ -6,7 +6,7 @@ x-redis: &redis
 services:
   primary:
     <<: *redis
-    command: redis-server --protected-mode no --dir /tmp --repl-diskless-sync-delay 0
+    command: redis-server --protected-mode no --dir /tmp --repl-diskless-sync-delay 0 --replica-announce-ip primary
     deploy: { placement: { constraints: [node.id==$PRIMARY] } }
   replica:
     <<: *redis

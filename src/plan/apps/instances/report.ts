@@ -241,10 +241,7 @@ export interface InstanceFacts {
 export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: Unit | undefined, facts: InstanceFacts): ServiceInstance {
   const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
   const next: ServiceInstance = { ...rest, ...verdict, ...withListeningPorts(record, facts.listening) };
-  if (facts.routed || verdict.state === 'gone') {
-    delete next.container_address;
-    delete next.container_port;
-  }
+  if (facts.routed || verdict.state === 'gone') delete next.container_address;
   if (verdict.state !== 'gone') Object.assign(next, facts.routed);
   if (facts.restarts > 0) next.restarts = facts.restarts;
   if (unit) next.container_id = unit.id;

@@ -54,7 +54,7 @@ test('a refused call is reported at once, also of a known caller, and gets no su
 });
 
 test("a refused call to a container's address is reported with its cause", () => {
-  const causeOf = (cluster: object, db: object = {}, node = 'node-1'): string | undefined => {
+  const causeOf = (cluster: object, db: object = {}, node = 'node-1', conditions: object[] = []): string | undefined => {
     const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z', ...cluster };
     const instance = (service: string, id: string, address: string): [string, object] => [
       keyOf('demo', 'instance', service, `${service}-0`),
@@ -65,6 +65,7 @@ test("a refused call to a container's address is reported with its cause", () =>
     return findingsOf([
       [keyOf('demo', 'cluster'), meta],
       [keyOf('demo', 'service', 'db'), { name: 'db', protocol: 'tcp', ports: { tcp: 80 }, ...db }],
+      [keyOf('demo', 'node', 'node-2'), { node_id: 'node-2', ip: '10.0.0.2', conditions }],
       instance('web', 'node-1', '10.210.0.2'),
       instance('db', 'node-2', '10.213.0.2'),
       [keyOf('demo', 'calls', node), report],
@@ -72,6 +73,8 @@ test("a refused call to a container's address is reported with its cause", () =>
   };
   assert.match(causeOf({}) ?? '', /calls of web to 10.213.0.2, a container of db, fail: .* no WireGuard network/);
   assert.match(causeOf({ network: 'wireguard' }) ?? '', /no direct path/);
+  const inUse = { type: 'range_in_use', reason: 'range_in_use', message: 'it overlaps', since: '2026-12-01T00:00:00Z' };
+  assert.match(causeOf({ network: 'wireguard' }, {}, 'node-1', [inUse]) ?? '', /a condition of one of the two nodes/);
   assert.match(causeOf({}, { mtls_required: true }) ?? '', /must pass the sidecars/);
   assert.match(causeOf({ mesh_access: 'deny' }) ?? '', /no policy allows them/);
   assert.equal(causeOf({}, {}, 'node-3'), undefined);

@@ -10,6 +10,7 @@ import { decideAccess, meshAccessOf } from '#plan/network/policies/access-policy
 import { mayCallLocally, needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { networkLookup, networksInAddresses } from '#plan/network/policies/networks.ts';
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
+import { routingConditionOf } from '#plan/network/wireguard/obstacles.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
 
 /** Calls between two services that a node has refused. */
@@ -43,12 +44,13 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
       if (denied && isRecent && services.has(source) && places.has(`${node}/${target}`)) addIfDenied(source, target, node);
     }
     for (const { address, source } of refused) {
-      const { node_id: other, service: target = '' } = containers.get(address) ?? {};
+      const { node_id: other = '', service: target = '' } = containers.get(address) ?? {};
       const called = services.get(target);
       if (!called || !places.has(`${node}/${source}`) || addIfDenied(source, target, node)) continue;
       const isProxied =
         needsSidecars(called) || !mayCallLocally({ ...query, target }, source) || nodes.get(node)?.policy?.local_calls === false;
-      const cause: UnroutedCause = isProxied ? 'sidecars' : anyMeshOf(meta) === undefined ? 'no_network' : 'no_path';
+      const inMesh = [node, other].some((id) => routingConditionOf(nodes.get(id))) ? 'node' : 'no_path';
+      const cause: UnroutedCause = isProxied ? 'sidecars' : anyMeshOf(meta) === undefined ? 'no_network' : inMesh;
       if (isProxied || other !== node) add(source, target, explain('call_unrouted', { source, target, address, cause }));
     }
   }

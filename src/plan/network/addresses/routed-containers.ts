@@ -43,7 +43,7 @@ export function containerRangesOf({ direct, networks, nodeId, pool, records }: R
   };
 }
 
-export type RoutedAddress = Pick<InstanceReport, 'container_address' | 'container_port'>;
+export type RoutedAddress = Pick<InstanceReport, 'container_address'>;
 
 /** Returns where other nodes can call a container, which is empty if they can't; undefined if that is unknown. */
 export function routedAddressOf(snapshot: NodeSnapshot, { assignment, memory, unit }: LocalInstance): RoutedAddress | undefined {
@@ -52,9 +52,9 @@ export function routedAddressOf(snapshot: NodeSnapshot, { assignment, memory, un
   if (!packetFilter || own === undefined || policy.local_calls === false) return {};
   if (!appAbilitiesOf(assignment)?.hasOwnNetwork || !needsMesh(snapshot, assignment)) return {};
   const [{ view }, { address }] = [packetFilter, memory];
-  if (!view.known || (!unit.known && address === undefined)) return undefined;
+  if (!view.known || view.value.isDockerFlushed || (!unit.known && address === undefined)) return undefined;
   if (view.value.forwarding === undefined || address === undefined || !isInRange(own, address)) return {};
-  return { container_address: address, ...(assignment.app && { container_port: assignment.app.container_port }) };
+  return { container_address: address };
 }
 
 /** Returns why containers are not routed between this node and others, although it is in a WireGuard mesh. */

@@ -293,5 +293,19 @@ test('a drain counts the open TCP connections of both listings, and one while th
   const [before, after] = [node(), withDb({ desired: 'draining' })].map((one) => node({}, {}, { written: { rules: rulesOf(one) } }));
   assert.ok(before && after);
   const work = { memory: { address } };
-  assert.deepEqual([localInbound(after, work, connections), localInbound(after, work, []), localInbound(before, work, [])], [2, 0, 1]);
+  assert.deepEqual(
+    [localInbound(after, work, connections, 0), localInbound(after, work, [], 0), localInbound(before, work, [], 0)],
+    [2, 0, 1],
+  );
+});
+
+test('a drain gives the callers on other nodes three seconds to change their rules', () => {
+  const services = new Map([
+    ['db', called([here('db-0', 'leaving')])],
+    ['web', called([elsewhere({ id: 'web-1' })])],
+  ]);
+  const filter = { local: { ...local([]), services }, ranges: ranges() };
+  const snapshot = node({}, filter, { table: 'current', written: { rules: rulesOf(node({}, filter)) } });
+  const countAt = (ms: number): number => localInbound(snapshot, { memory: { address, drainingSinceMs: 1000 } }, [], ms);
+  assert.deepEqual([countAt(3999), countAt(4000)], [1, 0]);
 });

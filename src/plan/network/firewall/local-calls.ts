@@ -6,7 +6,7 @@ import { driversThat } from '#model/core/drivers.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
 import { isInRange } from '#model/network/wireguard.ts';
 import type { RefusedCall } from '#plan/network/policies/seen-calls.ts';
-import type { LocalInstance } from '#plan/core/node/local-instance.ts';
+import { drainAtLeastMs, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { type NodeAction, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
 import { type AddressPair, type LocalConnection, networkAt } from './local-connections.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
@@ -140,15 +140,22 @@ export function mayHaveLocalCalls({ packetFilter }: NodeSnapshot, { memory }: Pi
   return memory.address !== undefined && packetFilter?.view.known === true && packetFilter.view.value.forwarding !== undefined;
 }
 
-/** Counts an instance's open TCP connections, and at least one while its name may lead new ones to it. `connections`: read after the snapshot. */
+/**
+ * Counts a draining instance's open TCP connections, and at least one while its name may lead new ones to it. Other nodes do not confirm
+ * their rules, so they get `drainAtLeastMs`. `connections`: read after the snapshot, at `monotonicMs`.
+ */
 export function localInbound(
   snapshot: NodeSnapshot,
-  { memory: { address = '' } }: Pick<LocalInstance, 'memory'>,
+  { memory: { address = '', drainingSinceMs = Infinity } }: Pick<LocalInstance, 'memory'>,
   connections: readonly LocalConnection[],
+  monotonicMs: number,
 ): number {
   const open = connections.filter(({ protocol, target }) => protocol === 'tcp' && target === address).length;
   const rules = writtenRulesOf(snapshot);
-  return !rules || rules.localCalls?.routes.flatMap(destinationsOf).some((to) => to.address === address) ? Math.max(1, open) : open;
+  const { bridge = '' } = networkAt(snapshot.packetFilter?.lastNetworks ?? [], address) ?? {};
+  const isCalledHere = !rules || rules.localCalls?.routes.flatMap(destinationsOf).some((to) => to.address === address);
+  const isCalledElsewhere = rules?.localCalls?.bridges[bridge]?.remoteCallers.length && monotonicMs - drainingSinceMs < drainAtLeastMs;
+  return isCalledHere || isCalledElsewhere ? Math.max(1, open) : open;
 }
 
 /** Returns the peers of the connections that `rules` refuse, by the pid of the app. The rules alone may leave both ends waiting. */

@@ -3,6 +3,7 @@
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, CallTarget, ServiceInstance } from '#model/core/generated.ts';
 import type { ByTarget, CalledInstance, CalledService } from '#plan/core/node/network-view.ts';
+import { mayAnswer } from '#plan/core/observed-instance.ts';
 import type { AccessQuery } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
@@ -56,7 +57,8 @@ export function calledServiceOf(
   };
 }
 
-function phaseIn({ desired = 'running', reason_code: reason, state }: ServiceInstance): CalledInstance['phase'] {
+function phaseIn(record: ServiceInstance): CalledInstance['phase'] {
+  const { desired = 'running', state } = record;
   if (desired !== 'running' || state === 'draining') return 'leaving';
-  return state === 'ready' ? 'ready' : reason === 'node_lost' ? 'lost' : 'unready';
+  return state === 'ready' ? 'ready' : mayAnswer(record) ? 'lost' : 'unready';
 }

@@ -5,7 +5,7 @@
 // WireGuard's own packets stay out of the tunnel, in which they would circle.
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
 import { isForwarding, otherPeersOf, routedRanges, type WireguardState } from '#plan/network/wireguard/peers.ts';
-import { localMark } from '#plan/network/firewall/local-connections.ts';
+import { marked } from './local-calls.ts';
 import { chain, quoted, replacement, set } from './syntax.ts';
 
 /** Without the prefix of the agents' own tables. */
@@ -16,7 +16,6 @@ export function wireguardRules(state: WireguardState): string {
   const { address, containers, isForContainers, open, range } = state;
   const nodes = [address, ...otherPeersOf(state).flatMap((peer) => (peer.type === 'node' ? [peer.address] : []))];
   const name = quoted(wireguardInterface);
-  const marked = `ct mark & ${localMark} != 0`;
   const toOwn = containers ? [`ip daddr ${containers.own} fib daddr type unicast`] : [];
   const toMachine = [
     `ip daddr ${address} ip saddr @nodes accept`,
@@ -53,7 +52,7 @@ export function wireguardRules(state: WireguardState): string {
       'drop',
     ]),
     // After the agent's table, which refuses a call at once. That table may be missing.
-    chain('through', 'filter hook forward priority 10', [`iifname ${name} ip saddr @ranges ct mark & ${localMark} == 0 drop`]),
+    chain('through', 'filter hook forward priority 10', [`${marked} accept`, `iifname ${name} ip saddr @ranges drop`]),
     chain('outgoing', 'filter hook postrouting priority mangle', [
       `oifname ${name} ip daddr @ranges goto to_containers`,
       `oifname ${name} udp sport ${wireguardPort} drop`,

@@ -3,15 +3,16 @@
 import { adviceOn } from '#model/explain/advice.ts';
 import { wireguardPort } from '#model/network/wireguard.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { areConnected, routingConditionOf } from './obstacles.ts';
 
 /** What is known about one node. */
 export interface MeshProgress {
-  state: 'waiting' | 'done';
+  state: 'waiting' | 'done' | 'failed';
   text: string;
   advice?: string;
 }
 
-/** Returns the progress of a node. No state is final: the operator may install a package or open a port meanwhile. */
+/** Returns the progress of a node. Only a range makes it fail: the operator may install a package or open a port meanwhile. */
 export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: string): MeshProgress {
   const node = nodes.get(id)?.record;
   if (!node) return { state: 'done', text: 'is deleted' };
@@ -24,8 +25,7 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
   if (![...peers.values()].some(({ record }) => record.name === id && record.public_key === wireguard.public_key))
     return { state: 'waiting', text: 'waiting for its address in the mesh' };
   const others = [...nodes.keys()].filter((other) => other !== id).sort();
-  const isConnected = (other: string): boolean =>
-    liveness.has(other) && wireguard.connected.includes(other) && nodes.get(other)?.record.wireguard?.connected.includes(id) === true;
+  const isConnected = (other: string): boolean => liveness.has(other) && areConnected(node, nodes.get(other)?.record ?? node);
   const [connected, missing] = [others.filter(isConnected), others.filter((other) => !isConnected(other))];
   const found = connected.length === 0 ? [] : [`connected to ${connected.join(', ')}`];
   if (missing.length > 0) {
@@ -34,6 +34,9 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
     const isSilent = missing.some((other) => liveness.has(other) && nodes.get(other)?.record.wireguard);
     return { state: 'waiting', text, ...(isSilent && { advice: `let the nodes reach each other at UDP port ${wireguardPort}` }) };
   }
-  const limits = conditions.flatMap(({ message, type }) => (type === 'outside_range' || type === 'range_in_use' ? [message] : []));
-  return { state: 'done', text: [...(found.length === 0 ? ['has its key; there is no other node'] : found), ...limits].join('; ') };
+  if (others.length === 0) return { state: 'done', text: 'has its key; there is no other node' };
+  const obstacle = routingConditionOf(node);
+  if (!obstacle) return { state: 'done', text: found.join() };
+  const state = obstacle.type === 'local_calls_off' ? 'waiting' : 'failed';
+  return { state, text: `${found.join()}, but ${obstacle.message}`, advice: `see what to do: photoncloud-ctl why node/${id}` };
 }

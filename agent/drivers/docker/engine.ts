@@ -46,8 +46,9 @@ import { readSecretEnv } from '#agent/grants/env-file.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import type { Ceiling } from '#agent/grants/host-paths.ts';
 import type { PullGuard } from '#agent/network/firewall/pull-guard.ts';
+import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
-import { ForeignDataFinder } from './foreign-data.ts';
+import { ForeignDataFinder, placeInCompose } from './foreign-data.ts';
 import { holdOpen } from './shared-files.ts';
 import { StartQueue } from './start-queue.ts';
 import { EngineStorage, type StorageInfo } from './storage.ts';
@@ -639,6 +640,21 @@ export class DockerEngine implements ContainerEngine {
     };
   }
 
+  /** Kills old containers that `docker compose up` has started on the data of their successors. An orderly stop would write more. */
+  async #stopRevived(): Promise<void> {
+    const running = await this.#work.listContainers();
+    if (!running.some((one) => placeInCompose(one).container.endsWith(takenOverSuffix))) return;
+    const stop = async ({ Id: id, Labels: labels }: Docker.ContainerInfo): Promise<void> => {
+      const { service } = labelsOf(labels);
+      const found = await this.#inspect(id);
+      for (const name of found && this.#isOurs(found) ? await this.foreign.revivedWriters(writtenBy(found), service) : []) {
+        await this.#work.getContainer(name).stop({ t: 0 });
+        this.#log.error({ container: name, service }, 'killed a container of Docker Compose that was started on the data of a service');
+      }
+    };
+    await Promise.all(running.filter(({ Labels }) => labelsOf(Labels).service !== '').map(stop));
+  }
+
   #follow(): DockerEvents {
     const { clusterId, nodeId } = this.#options;
     return new DockerEvents({
@@ -653,6 +669,7 @@ export class DockerEngine implements ContainerEngine {
         else this.#forgetAll();
         for (const tell of this.#subscribers) tell(instance);
       },
+      onRevived: () => void this.#stopRevived().catch((err: unknown) => this.#log.debug({ err }, 'could not look for second writers')),
       onOomKill: (id) => this.#oomKills.set(id, (this.#oomKills.get(id) ?? 0) + 1),
       onSilence: () => {
         for (const tell of this.#subscribers) tell();

@@ -1,12 +1,13 @@
-// Follows Docker's event stream for this node's containers, and reports possible changes.
+// Follows Docker's event stream and reports possible changes of this node's containers.
 // Guarantees: reconnects by itself and continues after the last event. After each connection it reports that everything may have changed,
 // because a broken stream looks like a quiet one. Pings detect half-open connections, and each stream is replaced after five minutes.
 import type { Readable } from 'node:stream';
+import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { NodePorts, Timer } from '#platform/ports.ts';
 import type Docker from 'dockerode';
 import { socketProxyError, messageOf } from '#agent/drivers/docker/api/errors.ts';
-import { labelNames } from './container-spec.ts';
+import { labelsOf } from './container-spec.ts';
 
 export interface EventOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'log' | 'nodeId'> {
   /** For the stream; must have no idle timeout. */
@@ -14,6 +15,8 @@ export interface EventOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'l
   /** For pings; must have a short timeout. */
   unary: Docker;
   onChange: (instance: string | undefined, containerId: string | undefined) => void;
+  /** Called if a container that a stack has taken over may have started. */
+  onRevived: () => void;
   /** Called once for each kill for lack of memory, before `onChange`. */
   onOomKill: (containerId: string) => void;
   /** Called if the engine may have ended, or may hang. */
@@ -106,8 +109,8 @@ export class DockerEvents {
 
   /** Resolves when the stream ends. */
   async #follow(abort: AbortController): Promise<void> {
-    const { stream, clusterId, nodeId, clock, onLive, onChange } = this.#options;
-    const filters = { type: ['container'], label: [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`] };
+    const { stream, clock, onLive, onChange, onRevived } = this.#options;
+    const filters = { type: ['container'] };
     const query = { filters, ...(this.#since === undefined ? {} : { since: this.#since }), abortSignal: abort.signal };
     // The client accepts abortSignal, but its types lack it.
     const answer: Promise<NodeJS.ReadableStream> = stream.getEvents(query as Docker.GetEventsOptions);
@@ -121,6 +124,7 @@ export class DockerEvents {
     this.#failures = 0;
     onLive(true);
     onChange(undefined, undefined);
+    onRevived();
     this.#timers.push(clock.after(replaceAfterMs, () => abort.abort()));
     this.#watchdog(abort);
     await this.#read(events);
@@ -166,10 +170,14 @@ export class DockerEvents {
     }
     if (event.time !== undefined) this.#since = event.time;
     const action = event.Action?.split(':')[0] ?? '';
+    const attributes = event.Actor?.Attributes ?? {};
+    if (action === 'start' && attributes['name']?.endsWith(takenOverSuffix)) this.#options.onRevived();
+    const { cluster, node, instance } = labelsOf(attributes);
+    if (cluster !== this.#options.clusterId || node !== this.#options.nodeId) return;
     if (action === 'oom' && event.Actor?.ID !== undefined && (event.timeNano ?? 0) > this.#oomAt) {
       this.#oomAt = event.timeNano ?? 0;
       this.#options.onOomKill(event.Actor.ID);
     }
-    if (relevant.has(action)) this.#options.onChange(event.Actor?.Attributes?.[labelNames.instance], event.Actor?.ID);
+    if (relevant.has(action)) this.#options.onChange(instance || undefined, event.Actor?.ID);
   }
 }

@@ -7,10 +7,11 @@ import { hasDatabaseFiles } from '#agent/volumes/find-copy.ts';
 import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { isTraefik } from '#plan/stacks/traefik.ts';
 import { type ComposeContainer, type DataQuery, type ForeignData, isSystemPath, sharingLabel } from '#plan/volumes/outside-writers.ts';
-import { refuseStart } from '#plan/volumes/refuse-start.ts';
+import { isPredecessor, refuseStart } from '#plan/volumes/refuse-start.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';
@@ -65,10 +66,11 @@ export class ForeignDataFinder {
   /** Lists the containers of the selected projects. Throws engine_*. */
   async containers({ directory, projects }: DataQuery): Promise<ComposeContainer[]> {
     const found: ComposeContainer[] = [];
+    const networks = await this.#docker.listNetworks().catch(failedTo('list the networks'));
     for (const listed of await this.#docker.listContainers({ all: true }).catch(failedTo('list the containers'))) {
       const { container: name, directory: own, project, service } = placeInCompose(listed);
       if (service === '' || (own !== directory && !projects.includes(project))) continue;
-      const { Config, HostConfig, Id, Image, State } = await this.#docker
+      const { Config, HostConfig, Id, Image, NetworkSettings, State } = await this.#docker
         .getContainer(listed.Id)
         .inspect()
         .catch(failedTo(`inspect container ${name}`));
@@ -77,6 +79,8 @@ export class ForeignDataFinder {
         .inspect()
         .catch(failedTo(`inspect the image of container ${name}`));
       const bindings = Object.values<{ HostPort?: string }[] | null>(HostConfig.PortBindings ?? {}).flatMap((some) => some ?? []);
+      const [lost] =
+        Object.entries(NetworkSettings.Networks ?? {}).find(([, { NetworkID: id }]) => id && !networks.some((one) => one.Id === id)) ?? [];
       found.push({
         id: Id,
         name,
@@ -91,6 +95,7 @@ export class ForeignDataFinder {
         written: mountsOf(listed).flatMap(({ isWritable, source, use: { target } }) => (isWritable ? { source, target } : [])),
         files: await filesOf(listed),
         ports: [...new Set(bindings.map(({ HostPort }) => Number(HostPort)).filter((port) => port > 0))],
+        ...(lost !== undefined && { lacks_network: lost }),
       });
     }
     return found;
@@ -125,6 +130,14 @@ export class ForeignDataFinder {
       const mayShare = used.has(place.source) && (await hasDatabaseFiles(place.path)) === false;
       refuseStart(service, { source: place.source, writers: writersOf(place), uses: mounts.map(({ use }) => use) }, mayShare);
     }
+  }
+
+  /** Returns the running containers that a service has taken over, and that write to one of these places. Throws engine_*. */
+  async revivedWriters(places: readonly DataPlace[], service: string): Promise<string[]> {
+    const mounts = (await this.#mounts(false)).filter(
+      ({ use }) => use.container.endsWith(takenOverSuffix) && isPredecessor(use.service, service),
+    );
+    return [...new Set(places.flatMap(await findWriters(places, mounts)))];
   }
 
   /** Returns undefined if it is missing, a socket or a device. What can't be opened, as on a disk that is not mounted, may have data. */

@@ -32,7 +32,7 @@ const services = {
     depends_on: { db: { condition: 'service_healthy' } },
     restart: 'unless-stopped',
   },
-  worker: { image: busyboxImage, expose: [8080], restart: 'on-failure:3' },
+  worker: { image: busyboxImage, expose: [8080], volumes: ['./work:/work'], restart: 'on-failure:3' },
 };
 const mounts = ['/named', '/relative', '/anonymous'];
 const psql = 'psql postgres://postgres:secret@127.0.0.1 -v ON_ERROR_STOP=1 -Atqc';
@@ -91,6 +91,8 @@ test('without the option, in a preview, and for a deployer, the containers are l
     '--take-over',
   ]);
   assert.deepEqual([code, /only an operator can take over/.test(stderr)], [2, true], stderr);
+  await cluster.first.write(`${directory}/other.yaml`, JSON.stringify({ services, volumes: { files: {} } }));
+  assert.match(await exits(2, `${deploy} --take-over -f other.yaml`), /created with \S+compose.yaml, which this deployment does not read/);
   assert.equal(await oldContainers(), original);
 });
 
@@ -128,6 +130,21 @@ test('a takeover continues without its command and after a restart of the agent,
   assert.equal(await must(`docker exec ${containerOf('shop-web')} cat /named/file /relative/file`), 'old\nold\n');
   assert.equal(await cluster.machine(2).must('docker ps --all --quiet'), '');
   assert.equal((await exits(0, `${deploy} ${wait}`)).match(/ unchanged$/gm)?.length, 3);
+});
+
+test('an old container that is started on the data of its successor is killed, and a pruned network is noticed before a hand-back', async () => {
+  const old = 'my_shop-worker-1.taken-over';
+  await must(`docker start ${old}`);
+  await waitFor(
+    'the kill',
+    async () => (await must(`docker inspect --format {{.State.ExitCode}}/{{.State.Running}} ${old}`)) === '137/false\n',
+  );
+  await must(
+    `docker network create extra; docker network connect extra ${old}; docker start ${old}; docker wait ${old}; docker network rm extra`,
+  );
+  assert.match(await exits(2, 'photoncloud-ctl stack hand-back shop'), /its network extra was removed.*--force-recreate/s);
+  await must(`docker network disconnect --force extra ${old}`);
+  await assertNoRowIsLost();
 });
 
 test('after a reboot, only the stack runs', async () => {

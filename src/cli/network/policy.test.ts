@@ -45,6 +45,14 @@ async function notesOn(...documents: object[]): Promise<string[]> {
 }
 
 describe('policy explain', () => {
+  it('says that no policy applies on a network of Docker', async () => {
+    const run = { image: 'app', external_networks: [{ name: 'proxy' }] };
+    for (const name of ['front', 'back']) await put('service', name, { name, protocol: 'http', ports: { http: 80 }, run });
+    await put('policy', 'no', { ...pair('no', 'front', 'back'), access: 'deny' });
+    await ctl(context, 'policy', 'explain', 'front', 'back');
+    assert.match(context.printed.out, /access +allowed by Docker's network proxy/);
+  });
+
   it('names WireGuard only while both nodes route their containers to each other', async () => {
     await putAs(context, keyOf('demo', 'cluster'), { ...meta, container_network: 'wireguard' });
     for (const [name, node] of Object.entries({ front: 'n1', db: 'n2' })) {

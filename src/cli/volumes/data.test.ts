@@ -40,7 +40,7 @@ test('diff shows where data remains after a scale-down or a volume change, and w
   assert.match(await notesOn({ run: other }), /\$\.run\.volumes: the data in db-data is no longer used, but kept: db\/0 on n1\n/);
   assert.match(
     await notesOn({}, { deployed: false }),
-    /it needs its previous data: db\/0 on n1; to start without it, an operator deletes its volumes: see photoncloud-ctl volume list\n/,
+    /it gets its previous data: db\/0 on n1; to start without it, an operator deletes its volumes: see photoncloud-ctl volume list\n/,
   );
   assert.equal(await notesOn({ replicas: 2 }), '');
 });

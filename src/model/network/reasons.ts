@@ -18,7 +18,7 @@ const localCallsObstacles = {
   unsupported: 'the machine lacks the program conntrack, or forwards no packets',
 };
 
-const placeTogether = 'place both services on one node, with the constraint "beside SERVICE" in placement';
+const placeTogether = 'place both services on one node, with the constraint node.id==NODE in their placement';
 
 /** Why the address of a container cannot be called although the policies allow the call, and what to do. */
 const unroutedCauses = {
@@ -132,7 +132,7 @@ export const networkReasons = {
     { nodes: 'texts' },
     ({ nodes }) =>
       `calls to the containers of ${nodes.join(', ')} pass the sidecars, and calls to their addresses fail: test packets do not get through`,
-    'check that those nodes run, and that their firewalls forward packets between the interface photoncloud0 and the bridges of Docker',
+    `check that those nodes run, that UDP port ${wireguardPort} is open between the machines, and that their firewalls forward packets between the interface photoncloud0 and the bridges of Docker`,
     'notice',
   ),
   call_unrouted: row(

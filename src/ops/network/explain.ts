@@ -110,6 +110,9 @@ export async function explainCall(
   const { shared: node, obstacle } = local ? await placesOf(context, source, target, prefersNear) : {};
   const detour = node?.conditions?.find(({ reason }) => reason === 'local_calls_off');
   const isLocal = local && source !== target && node?.policy?.local_calls !== false && !detour;
+  const outside = from?.run?.external_networks?.find(({ name }) => to?.run?.external_networks?.some((one) => one.name === name))?.name;
+  const onOutside = outside !== undefined && ({ access: 'allow', access_rule: `Docker's network ${outside}, which both share` } as const);
+  if (onOutside) warnings.push(`on Docker's network ${outside}, no policy applies, and calls are not encrypted`);
   const invalid = policies.filter(({ ok }) => !ok).flatMap(keyIdsOf);
   if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
   return {
@@ -121,7 +124,7 @@ export async function explainCall(
     speaks,
     accepts,
     rule: describeRule(rule),
-    ...accessFor(identified ? source : undefined),
+    ...(onOutside || accessFor(identified ? source : undefined)),
     identified,
     enforced: typeof targetService !== 'object' || targetService.mesh_mode !== 'none',
     local: isLocal,

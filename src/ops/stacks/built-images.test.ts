@@ -116,5 +116,5 @@ test('the deletion of a stack says that its next deployment needs --build', asyn
   const { context, deploy } = await clusterOf({ n1: {} });
   await deploy('', { app: own });
   const { events } = await collect(deleteStack(context, { stack: 'shop', force: true }));
-  assert.deepEqual(events.at(-1), { type: 'note', message: 'To deploy the stack again, add --build, for app' });
+  assert.deepEqual(events.at(-1), { type: 'note', message: 'To deploy the stack again, add --build if its files build app' });
 });

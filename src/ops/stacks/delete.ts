@@ -1,7 +1,7 @@
 // Deletes the services, jobs and policies of a stack. Its data and the secrets of people stay; those of its deployments stay with the data.
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Volume } from '#model/core/generated.ts';
+import type { Service, Volume } from '#model/core/generated.ts';
 import { isOfDeployment } from '#model/secrets/secrets.ts';
 import { refuseServerInUse } from '#ops/write/database-guards.ts';
 import { deleteFound } from '#ops/write/delete.ts';
@@ -48,9 +48,9 @@ export async function* deleteStack(
     yield { type: 'note', message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}` };
   const volumes = await readRecords(context, 'volume');
   const kept = volumes.filter(({ service }) => names.includes(service));
-  if (kept.length > 0) for (const message of describeData(kept)) yield { type: 'note', message };
+  if (kept.length > 0) for (const message of describeData(kept, recordsIn(services))) yield { type: 'note', message };
   const built = [...builtImagesOf(recordsIn(services)).keys()];
-  if (built.length > 0) yield { type: 'note', message: `To deploy the stack again, add --build, for ${built.join(', ')}` };
+  if (built.length > 0) yield { type: 'note', message: `To deploy the stack again, add --build if its files build ${built.join(', ')}` };
   const shared = sharedWithOthers(kept, volumes);
   if (shared.length > 0) yield { type: 'warning', message: `Do not delete what other services use too: ${shared.join('; ')}` };
   const places = kept.map(
@@ -68,9 +68,10 @@ function sharedWithOthers(kept: readonly Volume[], all: readonly Volume[]): stri
   });
 }
 
-function describeData(volumes: readonly Volume[]): string[] {
+function describeData(volumes: readonly Volume[], services: readonly Service[]): string[] {
   const places = volumes.map(({ node_id: node, service, slot, sources }) => `  ${service}/${slot} on ${node}: ${sources.join(', ')}`);
-  const names = [...new Set(volumes.flatMap(({ sources }) => sources))].filter((source) => !source.startsWith('/'));
+  const foreign = services.flatMap(({ run }) => run?.volumes ?? []).flatMap(({ external, source }) => (external ? source : []));
+  const names = [...new Set(volumes.flatMap(({ sources }) => sources))].filter((one) => !one.startsWith('/') && !foreign.includes(one));
   return [
     'Its data stays, and is used if you deploy the stack again:',
     ...places,

@@ -21,7 +21,7 @@ import { answerMs } from './existing.ts';
 
 /**
  * Requests that the controller deletes a stack, and starts the containers that it has replaced. Also cancels a takeover. Throws `not_found`
- * if there was none, and `invalid_argument` if a container was removed; without `force`, also if the stack or the place of its data has
+ * if there was none, and `invalid_argument` if a container or its network was removed; without `force`, also if the stack or the place of its data has
  * changed.
  * @role operator, changes
  */
@@ -42,11 +42,15 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
     withTimeLimit(context, answerMs, (signal) => agents.findContainers(node, query, signal)),
   );
   const missing = containers.filter(({ id, is_running: isRunning }) => isRunning && !all.some((one) => one.id === id));
+  const cutOff = all.find(({ id, lacks_network: network }) => network !== undefined && containers.some((one) => one.id === id));
+  const leave = takeover.phase === 'running' ? `stack delete ${stack} --force --wait` : `delete takeover ${stack} --force`;
+  const byHand = `To return by hand, run photoncloud-ctl ${leave}. Then run docker compose up --detach --force-recreate`;
   if (missing.length > 0)
     throw refusal(
       `${node} no longer has the container ${missing.map(({ name }) => name).join(', ')}`,
-      `To return by hand, run photoncloud-ctl stack delete ${stack} --wait. Name each anonymous volume that it lists in the compose file, as an external one, and run docker compose up --detach --force-recreate`,
+      `${byHand}, after you have named each anonymous volume in the compose file, as an external one`,
     );
+  if (cutOff) throw refusal(`the container ${cutOff.name} cannot start, because its network ${cutOff.lacks_network} was removed`, byHand);
   const [services, volumes] = await Promise.all([readRecords(context, 'service'), readRecords(context, 'volume')]);
   await refuseServerInUse(
     context,
@@ -97,7 +101,10 @@ function progressOfTakeover(takeover: Takeover, until: 'running' | 'returned'): 
   if (isUnderWay(takeover)) return { state: 'waiting', text: message ?? phase };
   if (phase === 'running')
     return until === phase
-      ? { state: 'done', text: `has replaced the containers of Docker Compose; to undo that: photoncloud-ctl stack hand-back ${stack}` }
+      ? {
+          state: 'done',
+          text: `has replaced the containers of Docker Compose. Do not run docker compose up again; to undo it: photoncloud-ctl stack hand-back ${stack}`,
+        }
       : { state: 'failed', text: 'it was taken over again' };
   const cause = until === phase ? '' : `${problem}. `;
   if (failure !== undefined) {
@@ -106,6 +113,6 @@ function progressOfTakeover(takeover: Takeover, until: 'running' | 'returned'): 
   }
   return {
     state: until === phase ? 'done' : 'failed',
-    text: `${cause}The stack is deleted, and the old containers on ${node} are as before`,
+    text: `${cause}The stack is deleted, and the old containers on ${node} ${takeover.containers.some((one) => one.is_running) ? 'are as before' : 'stay stopped, as before'}`,
   };
 }

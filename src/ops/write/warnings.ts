@@ -286,7 +286,7 @@ async function remarkData(context: OpContext, { base, notes, record }: Change): 
   if (had.length === 0 && !hadImageVolumes && (before || has.length === 0)) return;
   const places = await dataOf(context, after.name);
   if (places === undefined) return;
-  if (!before) notes.push(`it needs its previous data: ${places}; ${toStartWithout}`);
+  if (!before) notes.push(`it gets its previous data: ${places}; ${toStartWithout}`);
   const left = hadImageVolumes
     ? leftByUpdate({ before, after }, await readRecords(context, 'volume', [after.name]), await readInstances(context, after.name))
     : [];

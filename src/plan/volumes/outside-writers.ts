@@ -34,6 +34,8 @@ export interface ComposeContainer extends Pick<OldContainer, 'id' | 'is_running'
   files: string[];
   /** The fixed ports of the machine that it publishes. */
   ports: number[];
+  /** A network of it that was removed, so that it cannot start. */
+  lacks_network?: string;
 }
 
 /** A path that exists, or a volume that the cluster did not create. */
@@ -89,8 +91,19 @@ export function isForeignData(value: unknown): value is ForeignData {
 export function isComposeContainer(value: unknown): value is ComposeContainer {
   const isImage = (one: unknown): boolean => typeof one === 'string' && imageReference.test(one);
   const isMount = (one: unknown): boolean => isObject(one) && isSource(one['source']) && isPath(one['target']);
-  const { digests, files, image, image_id: id, name, ports, project, service, written } = isObject(value) ? value : {};
+  const {
+    digests,
+    files,
+    image,
+    image_id: id,
+    lacks_network: network = 'none',
+    name,
+    ports,
+    project,
+    service,
+    written,
+  } = isObject(value) ? value : {};
   const hasImage = isImage(image) && typeof id === 'string' && isImageId(id) && isListOf(isImage, digests);
   const hasSources = isListOf(isPath, files) && isListOf(Number.isInteger, ports);
-  return [name, project, service].every(isName) && hasImage && hasSources && isListOf(isMount, written);
+  return [name, network, project, service].every(isName) && hasImage && hasSources && isListOf(isMount, written);
 }

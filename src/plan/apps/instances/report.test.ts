@@ -414,7 +414,9 @@ test('the conditions of a node follow from its snapshot', () => {
     },
     caddy: { ...base.caddy, mode: 'off', table: { revision: 1, listen: [], routes: [] } },
   });
-  const found = nodeConditionsOf(snapshot, planNode(snapshot));
+  const isRefused = nodeConditionsOf(snapshot, planNode(snapshot)).some(({ type }) => type === 'caddy_refused');
+  assert.equal(isRefused, false, 'nothing is left for Caddy to accept');
+  const found = nodeConditionsOf({ ...snapshot, busy: new Set(['caddy']) }, planNode(snapshot));
   const types = found.map((condition) => condition.type);
   assert.deepEqual(types.sort(), [
     'caddy_off',

@@ -318,6 +318,7 @@ export const agentConditions = [
   'mesh_off',
   'isolation_off',
   'local_calls_off',
+  'remote_calls_off',
   'outside_range',
   'range_in_use',
   'names_off',
@@ -359,7 +360,10 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
     // A refused certificate does not matter after its service has left the node.
     if (here.has(key) && (wait.code.startsWith('api_') || wait.code === 'certificate_invalid' || wait.code === 'invalid_config'))
       add('certificate_failed', reasonOfFailure(wait));
-    if (wait.code === 'caddy_refused') add('caddy_refused', reasonOfFailure(wait));
+    // A refused route may have been removed meanwhile.
+    const isOpen = (): boolean =>
+      snapshot.busy.has(key) || plan.actions.some((one) => one.key === key) || plan.blocked.some(({ reason }) => reason === wait.code);
+    if (wait.code === 'caddy_refused' && isOpen()) add('caddy_refused', reasonOfFailure(wait));
     if (key.startsWith('process/')) add('sidecar_down', reasonOfFailure(wait));
   }
   for (const blocked of plan.blocked) {
@@ -397,7 +401,7 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
     add('isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) }));
   else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment))) add(unfiltered.code, unfiltered);
   const detour = localCallsProblem(snapshot);
-  if (detour) add('local_calls_off', detour);
+  if (detour) add(detour.code, detour);
   for (const reason of routingProblems(snapshot)) add(reason.code, reason);
   const nameless = servicesWithoutNames(snapshot);
   if (nameless.length > 0) add('names_missing', reasonOf('names_missing', { services: nameless }));

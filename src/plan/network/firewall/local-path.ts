@@ -87,7 +87,11 @@ export function withoutDockerChains({ isDockerFlushed: _flushed, forwarding: _fo
 }
 
 /** Returns why calls of this node's containers pass the sidecars, although its policy allows the kernel path. */
-export function localCallsProblem({ nodeId, packetFilter, policy }: NodeSnapshot): Reason | undefined {
+export function localCallsProblem({
+  nodeId,
+  packetFilter,
+  policy,
+}: NodeSnapshot): Extract<Reason, { code: 'local_calls_off' | 'remote_calls_off' }> | undefined {
   if (!packetFilter?.view.known || policy.local_calls === false) return undefined;
   const { blockedNodes = [], hasNftablesBackend, lastNetworks = [], view } = packetFilter;
   const hasPairs = lastNetworks.filter(({ bridge }) => bridge !== undefined).length > 1;

@@ -37,6 +37,6 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
   if (others.length === 0) return { state: 'done', text: 'has its key; there is no other node' };
   const obstacle = routingConditionOf(node);
   if (!obstacle) return { state: 'done', text: found.join() };
-  const state = obstacle.type === 'local_calls_off' ? 'waiting' : 'failed';
+  const state = obstacle.type === 'outside_range' || obstacle.type === 'range_in_use' ? 'failed' : 'waiting';
   return { state, text: `${found.join()}, but ${obstacle.message}`, advice: `see what to do: photoncloud-ctl why node/${id}` };
 }

@@ -238,16 +238,26 @@ test("with Docker's backend nftables, only test packets decide: a reject is no a
   assert.doesNotMatch(await machine.must('iptables-save'), /DOCKER/);
 });
 
-test("Docker's rules without the chain DOCKER-USER are reported, and the kernel path returns with that chain", async () => {
-  // Docker 26 leaves it out by itself if containers run during its restart.
+test('calls to an address work again after a restart of Docker, which leaves out its chain DOCKER-USER, or puts it second', async () => {
+  const db = await addressOf('db');
+  const isReached = (): Promise<unknown> => waitFor('a call to the address', async () => (await greeting('front', db, 5000)) !== '');
   await machine.must(
     'systemctl restart docker; iptables -D FORWARD -j DOCKER-USER || :; iptables -F DOCKER-USER && iptables -X DOCKER-USER || :',
   );
   await cluster.configureAgent(machine, { docker: { socket: '/run/docker.sock' } });
   await machine.must('systemctl stop nftables-docker');
-  await explained(/local +no; .* through the firewall/);
-  await machine.must('iptables -N DOCKER-USER; iptables -I FORWARD -j DOCKER-USER');
+  await isReached();
+  await machine.must('systemctl restart docker');
+  await isReached();
   await Promise.all([forwarded('db', 2), forwarded('shop-mq', 1)]);
+});
+
+test("the machine's nft reports the removal of the table, so the agent has a process that waits for it", async () => {
+  const watcher = (): Promise<string> => machine.must('pgrep --full --oldest "^nft monitor"');
+  const first = await waitFor('the watcher', watcher);
+  await machine.must('nft delete table inet $(nft list tables | grep -o "photoncloud_.*")');
+  await forwarded('db', 2);
+  assert.equal(await watcher(), first);
 });
 
 test('a strict policy, and mtls_required, end local calls; new ones use mTLS', async () => {

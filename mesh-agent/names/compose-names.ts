@@ -56,14 +56,14 @@ export class ComposeNames {
     return service === undefined ? undefined : { service, slot: Math.max(0, Number(number) - 1) };
   }
 
-  /** Returns the services on a network by each of their names. Those of the caller's stack win over other stacks' short names and aliases. */
+  /** Returns the services on a network by each of their names. Those of the caller's stack win over those of other stacks. */
   #namesOn(network: string, stack: string): ReadonlyMap<string, string> {
     const key = `${stack} ${network}`;
     const known = this.#networks.get(key);
     if (known) return known;
     const members = [...this.#services.values()].filter((one) => joinedNetworksOf(one).includes(network));
     const { own = [], others = [] } = Object.groupBy(members, (one) => (one.stack === stack ? 'own' : 'others'));
-    const all = [...members.map(({ service }) => [service, service] as const), ...shortNamesOf(own), ...shortNamesOf(others)];
+    const all = [...shortNamesOf(own), ...members.map(({ service }) => [service, service] as const), ...shortNamesOf(others)];
     const names = new Map(all.reverse());
     this.#networks.set(key, names);
     return names;

@@ -648,7 +648,7 @@ export class DockerEngine implements ContainerEngine {
       const { service } = labelsOf(labels);
       const found = await this.#inspect(id);
       for (const name of found && this.#isOurs(found) ? await this.foreign.revivedWriters(writtenBy(found), service) : []) {
-        await this.#work.getContainer(name).stop({ t: 0 });
+        await this.#work.getContainer(name).kill();
         this.#log.error({ container: name, service }, 'killed a container of Docker Compose that was started on the data of a service');
       }
     };

@@ -59,6 +59,8 @@ export class DockerNetworks implements NetworkStore {
   readonly #making = new Map<string, Promise<UnitNetwork>>();
   /** Ids. The engine still lists them for a moment without a bridge, like networks of a remote engine. */
   readonly #leaving = new Set<string>();
+  /** The last service of each subnet that was freed, oldest first. A node whose agent is stopped still sends that service's calls there. */
+  readonly #freed = new Map<string, string>();
 
   constructor(docker: Docker, options: NetworkOptions) {
     this.#docker = docker;
@@ -92,6 +94,9 @@ export class DockerNetworks implements NetworkStore {
     this.#leaving.add(found.Id);
     try {
       await this.#docker.getNetwork(found.Id).remove();
+      const { service = '', subnet = '' } = this.#described(found, new Set()) ?? {};
+      this.#freed.delete(subnet);
+      this.#freed.set(subnet, service);
     } catch (error) {
       this.#leaving.delete(found.Id);
       if (statusOf(error) !== 404) throw engineError(error, `remove network ${name}`);
@@ -133,7 +138,8 @@ export class DockerNetworks implements NetworkStore {
       throw engineError(error, 'list the networks');
     }
     let tried = 0;
-    for (const subnet of subnetsForBridge({ range, pool: this.#pool, prefix: networkPrefix }, used, name)) {
+    const ofOthers = [...this.#freed].flatMap(([subnet, last]) => (last === service ? [] : subnet));
+    for (const subnet of subnetsForBridge({ range, pool: this.#pool, prefix: networkPrefix, last: ofOthers }, used, name)) {
       // Containers among the virtual addresses of services would be unreachable.
       if (await isOwnAddress(gatewayOf(subnet))) continue;
       if (tried++ === attempts) break;

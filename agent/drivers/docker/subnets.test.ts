@@ -42,6 +42,13 @@ describe('subnets', () => {
     assert.deepEqual([first('10.208.0.0/19', '10.208.32.0/19'), first('10.0.0.0/8')], ['10.210', '10.210']);
   });
 
+  it('offers the subnets that other services have had last, the oldest first', () => {
+    const where = { range: '10.208.0.0/24', pool: parsePool('10.210.0.0/26', 26), prefix: 26 };
+    const order = (last: string[]): string[] => [...subnetsForBridge({ ...where, last }, [], 's')].map(subnetText);
+    const [first = '', second = '', third, fourth, ofPool] = order([]);
+    assert.deepEqual(order([second, first]), [third, fourth, second, first, ofPool]);
+  });
+
   it('gives each network with IPv6 unique local addresses of its own', () => {
     const found = Array.from({ length: 1000 }, (_, at) => ipv6SubnetOf(`network ${at}`));
     assert.equal(new Set(found.map(({ subnet }) => subnet)).size, 1000);

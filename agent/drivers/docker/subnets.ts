@@ -1,7 +1,7 @@
 // Selects subnets for the bridges of services from the node's range, or from the pool. Pure.
 import { createHash } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
-import { overlaps, parseSubnet, addressCountOf, reservesAddresses, type Subnet } from '#plan/core/subnet.ts';
+import { overlaps, parseSubnet, addressCountOf, reservesAddresses, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 
 /** Checks the pool and the prefix of its subnets. */
@@ -35,15 +35,19 @@ export function* freeSubnets(pool: Subnet, prefix: number, used: readonly Subnet
   }
 }
 
-/** Returns the free subnets for a new bridge: first those of the node's range, then those of the pool. */
+/**
+ * Returns the free subnets for a new bridge: first those of the node's range, then those of the pool. `last`: those of the range
+ * that come after its others, in this order.
+ */
 export function* subnetsForBridge(
-  { pool, prefix, range }: { range: string | undefined; pool: Subnet; prefix: number },
+  { last = [], pool, prefix, range }: { range: string | undefined; pool: Subnet; prefix: number; last?: readonly string[] },
   used: readonly Subnet[],
   seed: string,
 ): Generator<Subnet> {
   const own = parseSubnet(range ?? '');
   // A route that covers the whole range counts: the controller has chosen the range without knowing this machine's networks.
-  if (own && own.prefix <= prefix) yield* freeSubnets(own, prefix, used.filter(reservesAddresses), seed);
+  const inRange = own && own.prefix <= prefix ? [...freeSubnets(own, prefix, used.filter(reservesAddresses), seed)] : [];
+  yield* inRange.sort((a, b) => last.indexOf(subnetText(a)) - last.indexOf(subnetText(b)));
   // Ignore routes that cover the whole pool, such as 10.0.0.0/8 of a VPN: no subnet would be left, and they do not use these addresses.
   const taken = used.filter((subnet) => subnet.prefix > pool.prefix || !overlaps(subnet, pool));
   yield* freeSubnets(pool, prefix, taken, seed);

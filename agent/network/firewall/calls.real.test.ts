@@ -171,6 +171,20 @@ test("an open call between machines survives new rules, and ends if the target's
   assert.equal(await peers.web.ask({ do: 'say', text: 'secret' }), 'closed');
 });
 
+test('a call that has begun without the rules is checked once they are back, also at a port for HTTP', async () => {
+  const open = 'flush ruleset; table inet own { chain in { type filter hook input priority 0; ct state established accept; }; }';
+  for (const [peer, port, answer] of [
+    [peers.web, 5000, 'secret'],
+    [peers.web, 8080, 'closed'],
+    [peers.other, 5000, 'closed'],
+  ] as const) {
+    await inNet(`/proc/${peers.near.pid}/ns/net`, 'nft', open);
+    await peer.ask({ do: 'open', to: { host: db.container, port, silentMs: 5000 } });
+    await writeNear();
+    assert.equal(await peer.ask({ do: 'say', text: 'secret' }), answer, String(port));
+  }
+});
+
 test("a test packet counts if a container answers it, and not if another machine's firewall does", async () => {
   const probe = (address: string): Promise<unknown> => peers.near.ask({ do: 'probe', pid: peers.web.pid, address });
   assert.deepEqual([await probe(db.container), await probe(far.container), await probe(other.container)], [true, true, false]);

@@ -53,6 +53,7 @@ export class FilterObserver implements Part {
   readonly #onChange: () => void;
   /** Counts possible changes, so that a look from before a change does not count as fresh. */
   #changes = 0;
+  #wasEngineSilent = false;
   #subscription: { cancel(): void } | undefined;
   #view: PacketFilterSnapshot['view'] = { known: false, reason: '' };
   #seen: { atMs: number; range: string; changes: number } | undefined;
@@ -86,6 +87,9 @@ export class FilterObserver implements Part {
     const { cgroups, hasNftablesBackend, isNodeDeleted, networks, range, sidecars, users } = question;
     const { packetFilter, sidecarUser, uid } = this.#interfaces;
     if (!packetFilter) return undefined;
+    // Docker writes its rules again when it starts.
+    if (networks && this.#wasEngineSilent) this.#changes++;
+    this.#wasEngineSilent = !networks;
     await this.#look(packetFilter, range);
     const { admin, mode } = this.#config.caddy;
     const caddyUid = await this.#interfaces.findCaddyUid?.();

@@ -1,6 +1,6 @@
 // Runs the tools for calls that stay in the kernel: Docker's chain for rules of others, and the table of connections.
 // Guarantees: adds one rule to that chain and one to the table `raw`, which all agents of the machine share, and empty chains. It changes
-// no other rule itself.
+// no other rule, except that it puts Docker's jump to that chain first again.
 import { access, readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/core/errors.ts';
 import { localMark, type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
@@ -32,12 +32,19 @@ export async function canForward(): Promise<boolean> {
 
 /** Whether Docker's chain passes these calls; undefined if there is no such chain. `previous` stays while another program locks iptables. */
 export async function readDockerChain(previous: FilterView['forwarding']): Promise<FilterView['forwarding']> {
+  if (await isChainBypassed()) return 'closed';
   const { status, out } = await iptables('-S', chain).catch(() => ({ status: 1, out: '' }));
   if (status !== 0) return status === 1 ? undefined : (previous ?? 'closed');
   return out.includes(`-A ${chain} ${rule}\n`) && (await rawRule('-C')).status !== 1 ? 'open' : 'closed';
 }
 
-/** Whether Docker has rules in iptables. After a restart with running containers, Docker 26 has them without the chain for others. */
+/** Checks whether Docker isolates its bridges before its chain for others. Docker 26 does after a restart with running containers. */
+async function isChainBypassed(): Promise<boolean> {
+  const { out } = await iptables('-S', 'FORWARD').catch(() => ({ out: '' }));
+  return (/^-A FORWARD -j DOCKER-(USER|ISOLATION-STAGE-1|FORWARD)$/m.exec(out)?.[1] ?? 'USER') !== 'USER';
+}
+
+/** Whether Docker has rules in iptables. */
 export async function hasDockerRules(): Promise<boolean> {
   return (await iptables('-S', 'DOCKER').catch(() => undefined))?.status === 0;
 }
@@ -70,6 +77,12 @@ export async function restorePodmanRules(): Promise<void> {
 
 /** An accept in the agent's own table does not override Docker's rules. Before Docker 28, a rule at the end of the chain is never reached. */
 export async function addDockerRule(): Promise<void> {
+  if (await isChainBypassed()) {
+    // Either may fail, because the chain exists, or the jump does not.
+    await iptables('-N', chain);
+    await iptables('-D', 'FORWARD', '-j', chain);
+    checkAdded('FORWARD', await iptables('-I', 'FORWARD', '-j', chain));
+  }
   if ((await rawRule('-C')).status === 1) checkAdded('PREROUTING of the table raw', await rawRule('-I'));
   if ((await iptables('-C', chain, ...rule.split(' '))).status !== 0) checkAdded(chain, await iptables('-I', chain, ...rule.split(' ')));
 }

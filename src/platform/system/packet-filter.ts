@@ -162,14 +162,14 @@ export function watchTable(clock: Clock, table: string, onRemoval: () => void): 
   const closing = new AbortController();
   const { signal } = closing;
   const report = async (removals: string[]): Promise<void> => {
-    if (!removals.some((line) => line.endsWith(` ${table}`))) return;
+    if (!removals.some((line) => !line.startsWith('add ') && line.endsWith(` ${table}`))) return;
     onRemoval();
     await clock.sleep(reportEveryMs, signal);
   };
   const follow = async (): Promise<void> => {
     for (let ended: Backoff | undefined; ; ) {
-      // Ends at once if this user may not use the packet filter.
-      await followTool('nft', ['monitor', 'destroy', 'tables'], signal, report);
+      // Ends at once if this user may not use the packet filter. Version 1.1 does not know the selector `destroy`.
+      await followTool('nft', ['monitor', 'tables'], signal, report);
       ended = afterFailure(crashBackoff, ended, clock.monotonic(), systemRandom.next());
       await clock.sleep(ended.retryAt - clock.monotonic(), signal);
     }

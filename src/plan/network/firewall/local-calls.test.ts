@@ -146,6 +146,9 @@ test('test packets go from a running caller, take turns, and continue while call
   assert.equal(localCallsProblem(running(['web-0'])), undefined);
   assert.deepEqual(new Set([0, 1, 2].map((turn) => probeOf(running(['web-0', 'web-1']), turn)?.pid)), new Set([10, 11]));
   assert.equal(probeOf(running([]), 0), undefined);
+  const many = running(['web-0', 'web-1', 'web-2', 'web-3']);
+  const inStacks = { ...many, assignments: many.assignments.map((one) => ({ ...one, stack: one.instance_id === 'web-3' ? 'b' : 'a' })) };
+  assert.equal(probeOf(inStacks, 1)?.pid, 13, 'the second turn is that of another stack');
   const apart = running(['web-0'], { local: local([elsewhere()]), ranges: ranges(), blockedNodes: ['other'] });
   assert.equal(localProbesOf(apart, localInstancesOf(apart), () => 0)?.get('other')?.address, remote);
   assert.deepEqual(localCallsProblem(apart)?.details, { nodes: ['other'] });

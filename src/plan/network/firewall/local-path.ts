@@ -44,7 +44,7 @@ export interface LocalProbe {
 
 /**
  * Returns a test packet that the current table forwards, for each node that has one; undefined if the table is unknown. The next turn of a
- * node has other containers, if possible.
+ * node has another stack, or else other containers: an app can spoil its own packets, and must not decide for others.
  */
 export function localProbesOf(
   snapshot: NodeSnapshot,
@@ -56,10 +56,10 @@ export function localProbesOf(
   const { forwarding, table } = packetFilter.view.value;
   const calls = table === 'current' && forwarding === 'open' ? writtenRulesOf(snapshot)?.localCalls?.bridges : undefined;
   if (!calls) return undefined;
-  const running = work.flatMap(({ assignment: { service }, memory: { address = '' }, unit }) => {
+  const running = work.flatMap(({ assignment: { service, stack }, memory: { address = '' }, unit }) => {
     const pid = unit.known && unit.value?.state === 'running' ? unit.value.pid : undefined;
     const bridge = networkAt(packetFilter.lastNetworks ?? [], address)?.bridge;
-    return pid === undefined || bridge === undefined ? [] : [{ service, pid, bridge, address }];
+    return pid === undefined || bridge === undefined ? [] : [{ service, stack, pid, bridge, address }];
   });
   const here = running.map(({ address, bridge, service }) => {
     return { node: snapshot.nodeId, service, address, allows: (from: string) => calls[bridge]?.callers.includes(from) };
@@ -71,9 +71,12 @@ export function localProbesOf(
   );
   const probes = new Map<string, LocalProbe>();
   for (const [node, targets] of Map.groupBy([...here, ...elsewhere], (one) => one.node)) {
-    const sources = rotated(running, turnOf(node));
-    const target = rotated(targets, turnOf(node)).find(({ allows }) => sources.some(({ bridge }) => allows(bridge)));
-    const source = sources.find(({ bridge }) => target?.allows(bridge));
+    const callers = running.filter(({ bridge }) => targets.some(({ allows }) => allows(bridge)));
+    const stacks = [...Map.groupBy(callers, ({ service, stack }) => stack ?? service).values()];
+    const round = Math.floor(turnOf(node) / stacks.length);
+    const [source] = rotated(rotated(stacks, turnOf(node))[0] ?? [], round);
+    const allowed = rotated(targets, round).filter(({ allows }) => source && allows(source.bridge));
+    const target = allowed.find(({ service }) => service.startsWith(`${source?.stack}-`)) ?? allowed[0];
     if (source && target) probes.set(node, { source: source.service, target: target.service, pid: source.pid, address: target.address });
   }
   return probes;

@@ -100,7 +100,7 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
 /** Renders the chains that mark a call to a container's address, and that check each packet of a marked call. */
 function forwardChains({ bridges, otherRanges }: LocalCallRules): string[] {
   const closedPorts = Object.entries(bridges).flatMap(([bridge, { onlyPorts }]) => {
-    const to = `ct state new oifname ${quoted(bridge)}`;
+    const to = `oifname ${quoted(bridge)}`;
     const open = onlyPorts && list([probePort, ...onlyPorts].map(String));
     return open ? [`${to} meta l4proto != tcp reject`, `${to} tcp dport != ${open} reject with tcp reset`] : [];
   });
@@ -121,16 +121,19 @@ function forwardChains({ bridges, otherRanges }: LocalCallRules): string[] {
     // Before the chains that accept all open connections, and that isolate internal bridges.
     chain('local_forward', 'filter hook forward priority -4', [
       `${marked} goto local_check`,
-      'ct state != new accept',
+      // Not all open connections: one may have begun while another program had removed this table.
+      'ct direction reply accept',
+      'ct state != { new, established } accept',
       'meta nfproto ipv6 accept',
       // Ports that Docker publishes.
       'ct status dnat accept',
       'iifname . oifname @same_bridge accept',
-      ...calls.map((call) => `${call} ${mark} goto local_check`),
+      ...calls.map((call) => `${call} goto local_first`),
     ]),
+    chain('local_first', undefined, ['jump local_ports', `${mark} goto local_check`]),
+    chain('local_ports', undefined, ['oifname . tcp dport @request_ports reject with tcp reset', ...closedPorts]),
     chain('local_check', undefined, [
-      'ct state new oifname . tcp dport @request_ports reject with tcp reset',
-      ...closedPorts,
+      'ct state new jump local_ports',
       'ct direction original oifname . iifname @local_pairs accept',
       'ct direction reply iifname . oifname @local_pairs accept',
       ...(otherRanges.length === 0 ? [] : remote),
@@ -174,7 +177,9 @@ function redirectRules({ addresses, callers, ports, refusedAt }: Redirect, bridg
     const calls = `ip daddr ${list(addresses)} iifname ${list(some.map(({ bridge }) => quoted(bridge)))}`;
     const served = namesPort === undefined ? [] : ports;
     return [
-      ...served.map(({ isUdp, port, to }) => `${calls} ${isUdp ? 'udp' : 'tcp'} dport ${port} dnat ip to ${to}:${namesPort}`),
+      ...[...Map.groupBy(served, ({ isUdp }) => (isUdp ? 'udp' : 'tcp'))].map(
+        ([protocol, all]) => `${calls} dnat ip to ${protocol} dport map ${list(all.map(({ port, to }) => `${port} : ${to}`))}:${namesPort}`,
+      ),
       ...(refusedAt === undefined
         ? []
         : [`${calls} meta l4proto { tcp, udp } dnat ip to ${refusedAt}:0`, `${calls} dnat ip to ${refusedAt}`]),

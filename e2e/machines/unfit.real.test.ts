@@ -83,7 +83,7 @@ test('doctor fails behind a firewall that drops packets of containers, and witho
   const { code, results, text } = await doctor(worker);
   await worker.must('nft delete table ip faults');
   assert.deepEqual([results, code], ['isolation pass,names fail,way_out fail', 1], text);
-  assert.match(text, /ufw allow from 10\.208\.\d+\.0\/18/);
+  assert.match(text, /ufw allow in on br-\+ from 10\.208\.\d+\.0\/18/);
 });
 
 test("doctor fails if Docker's rules are flushed while no agent runs, and if a container has no rules", async () => {

@@ -24,7 +24,7 @@ export function attachmentFieldsOf(record: Piece, scope: Scope): Piece {
   const { keys, project, service } = scope;
   const { constraint } = project.attached.get(project.names.get(service)?.record ?? '') ?? {};
   if (constraint === undefined) return {};
-  // The agent adds the host name, which by default is the container's name with Docker Compose.
+  // The agent adds the host name, and the name of each replica.
   const own = [service, textOf(keys.get('container_name')) || ((record.replicas ?? 1) > 1 ? '' : `${project.name}-${service}-1`)];
   const networks = composeNetworksOf(keys).flatMap((key): NonNullable<Run['external_networks']> => {
     const [name, options] = [attachedNetworkOf(key, scope)?.name, fieldsOf(fieldsOf(keys.get('networks')).get(key))];

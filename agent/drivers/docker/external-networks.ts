@@ -34,7 +34,10 @@ export class ExternalNetworks {
       this.#all(),
       this.#docker.listContainers({ all: true }).catch(failedTo('list the containers')),
     ]);
-    const foreign = all.filter(({ Labels }) => labelsOf(Labels).cluster === '' && Labels?.['com.docker.compose.oneoff'] !== 'True');
+    // A stopped container that belongs to no service is a leftover of `docker run`.
+    const foreign = all.filter(
+      (one) => labelsOf(one.Labels).cluster === '' && (one.State === 'running' || placeInCompose(one).service !== ''),
+    );
     return networks
       .filter((one) => isAttachable(one) && beyondCeiling(ceiling ?? ['docker_network'], [`docker_network:${one.Name}`]) === undefined)
       .map(({ EnableIPv6, Internal, Name }) => ({

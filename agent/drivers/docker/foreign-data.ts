@@ -7,6 +7,7 @@ import { hasDatabaseFiles } from '#agent/volumes/find-copy.ts';
 import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { builtInNetworks } from '#model/network/defaults.ts';
 import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { isTraefik } from '#plan/stacks/traefik.ts';
@@ -78,9 +79,15 @@ export class ForeignDataFinder {
         .getImage(Image)
         .inspect()
         .catch(failedTo(`inspect the image of container ${name}`));
-      const bindings = Object.values<{ HostPort?: string }[] | null>(HostConfig.PortBindings ?? {}).flatMap((some) => some ?? []);
+      // Docker keeps a binding that it ignores, as on the machine's network.
+      const bindings = Object.entries<{ HostPort?: string }[] | null>(HostConfig.PortBindings ?? {}).flatMap(([port, some]) =>
+        NetworkSettings.Ports?.[port]?.length ? (some ?? []) : [],
+      );
+      // The default bridge gets a new id at each boot, and is found by its name. Podman reports names as ids.
       const [lost] =
-        Object.entries(NetworkSettings.Networks ?? {}).find(([, { NetworkID: id }]) => id && !networks.some((one) => one.Id === id)) ?? [];
+        Object.entries(NetworkSettings.Networks ?? {}).find(
+          ([key, { NetworkID: id }]) => id && !builtInNetworks.includes(key) && !networks.some((one) => one.Id === id || one.Name === id),
+        ) ?? [];
       found.push({
         id: Id,
         name,
@@ -137,7 +144,9 @@ export class ForeignDataFinder {
     const mounts = (await this.#mounts(false)).filter(
       ({ use }) => use.container.endsWith(takenOverSuffix) && isPredecessor(use.service, service),
     );
-    return [...new Set(places.flatMap(await findWriters(places, mounts)))];
+    // The `path` of a directory is valid only while its container starts.
+    const lasting = places.map(({ path, source }) => ({ source, path: source.startsWith('/') ? source : path }));
+    return [...new Set(lasting.flatMap(await findWriters(lasting, mounts)))];
   }
 
   /** Returns undefined if it is missing, a socket or a device. What can't be opened, as on a disk that is not mounted, may have data. */

@@ -60,7 +60,7 @@ test('after an update, a container has the same host name: that of the file, or 
   for (const version of [1, 2]) {
     await deploy(version);
     await untilPrinted('shop-mq', new RegExp(`\\b${version} rabbit /dev/pts/0\\n[^\\n]*123456789\\d+99989999\\n`));
-    await untilPrinted('shop-web', new RegExp(`\\b${version} shop-web-1 not a tty\\n`));
+    await untilPrinted('shop-web', new RegExp(`\\b${version} shop-web-0 not a tty\\n`));
   }
   const [mq] = await containers(engine, cluster, 'shop-mq');
   assert.match(await docker(engine, 'exec', mq?.id ?? '', '/busybox', 'env'), /^discovery\.type=single-node$/m);

@@ -49,8 +49,13 @@ describe('policy explain', () => {
     const run = { image: 'app', external_networks: [{ name: 'proxy' }] };
     for (const name of ['front', 'back']) await put('service', name, { name, protocol: 'http', ports: { http: 80 }, run });
     await put('policy', 'no', { ...pair('no', 'front', 'back'), access: 'deny' });
-    await ctl(context, 'policy', 'explain', 'front', 'back');
-    assert.match(context.printed.out, /access +allowed by Docker's network proxy/);
+    for (const node_id of ['n1', 'n2']) await putAs(context, keyOf('demo', 'node', node_id), { node_id, ip: '10.0.0.1' });
+    await placed('front', 'n1');
+    for (const node of ['n2', 'n1']) {
+      await placed('back', node);
+      await ctl(context, 'policy', 'explain', 'front', 'back');
+    }
+    assert.match(context.printed.out, /access +denied.*access +allowed by Docker's network proxy/s);
   });
 
   it('names WireGuard only while both nodes route their containers to each other', async () => {

@@ -424,6 +424,10 @@ export type OldContainers = {
    * The id of its image, if the service runs that as a pushed one.
    */
   image?: string;
+  /**
+   * The service has its host name, which is the start of its id.
+   */
+  has_kept_hostname?: boolean;
 }[];
 /**
  * Containers of Docker Compose, as they were before a takeover.
@@ -458,6 +462,10 @@ export type OldContainers1 = {
    * The id of its image, if the service runs that as a pushed one.
    */
   image?: string;
+  /**
+   * The service has its host name, which is the start of its id.
+   */
+  has_kept_hostname?: boolean;
 }[];
 /**
  * A revision of the store.
@@ -1350,7 +1358,7 @@ export interface Run {
    */
   container_name?: string;
   /**
-   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, counted from 1, such as `shop-web-1`; on the machine's network, that of the machine.
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, further replicas count from 2; on the machine's network, that of the machine.
    */
   hostname?: string;
   /**
@@ -5254,7 +5262,7 @@ export interface Run1 {
    */
   container_name?: string;
   /**
-   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, counted from 1, such as `shop-web-1`; on the machine's network, that of the machine.
+   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, further replicas count from 2; on the machine's network, that of the machine.
    */
   hostname?: string;
   /**

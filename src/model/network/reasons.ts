@@ -223,13 +223,13 @@ export const networkReasons = {
     { pool: 'text' },
     () => "a container got no answer from the sidecar's DNS server",
     (_, { pool }) =>
-      `let the firewall accept packets from containers. With ufw: ufw allow from ${pool}. Without a firewall, see the node's conditions: photoncloud-ctl status`,
+      `let the firewall accept packets from containers. With ufw: ufw allow in on br-+ from ${pool}. Without a firewall, see the node's conditions: photoncloud-ctl status`,
     'critical',
   ),
   calls_blocked: row(
     { pool: 'text' },
     () => 'a container resolved a name, but did not reach the sidecar at its address',
-    (_, { pool }) => `let the firewall accept connections from containers. With ufw: ufw allow from ${pool}`,
+    (_, { pool }) => `let the firewall accept connections from containers. With ufw: ufw allow in on br-+ from ${pool}`,
     'critical',
   ),
   no_way_out: row(

@@ -53,6 +53,7 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
 function summarize(call: CallExplanation, isLocal: boolean): StackCall {
   const { source, target, environment, access, access_rule: rule, enforced, speaks } = call;
   if (!enforced) return { source, target, security: 'plain', rule: `${target} has no sidecar` };
+  if (call.outside_network !== undefined) return { source, target, security: 'plain', rule };
   const isRouted = call.between_nodes === 'wireguard' && call.remote_problem === undefined && call.local_problem === undefined;
   if (access === 'allow') return { source, target, security: isLocal ? 'local' : isRouted ? 'wireguard' : speaks, rule };
   // Without a stack, so that the next deployment does not delete it.

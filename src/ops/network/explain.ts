@@ -12,7 +12,7 @@ import { mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/pol
 import { anonymousOpenings, describeRule, type PolicyTarget, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
 import { networkLookup, type NetworksOf } from '#plan/network/policies/networks.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
-import { obstacleBetween } from '#plan/network/wireguard/obstacles.ts';
+import { areConnected, obstacleOnNodes } from '#plan/network/wireguard/obstacles.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
 import { type Found, listKind, readOne, readRecords } from '#ops/store/read.ts';
@@ -49,6 +49,8 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
   between_nodes?: 'wireguard' | 'sidecars';
   /** Why they now pass the sidecars between nodes of both services, although the cluster has the WireGuard network. */
   remote_problem?: string;
+  /** A network of Docker that both services share on one node. No policy applies there, and calls are not encrypted. */
+  outside_network?: string;
   /** Rules that open the target to callers without an identity. */
   anonymous_openings: { source: string; transports: Resolved['accepts']; rule: string }[];
 }
@@ -107,12 +109,13 @@ export async function explainCall(
   const local = isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
   const network = anyMeshOf(meta) === undefined ? 'sidecars' : 'wireguard';
   const prefersNear = recordIn(derived)?.sites !== undefined || to?.traffic?.prefer_local === true;
-  const { shared: node, obstacle } = local ? await placesOf(context, source, target, prefersNear) : {};
-  const detour = node?.conditions?.find(({ reason }) => reason === 'local_calls_off');
-  const isLocal = local && source !== target && node?.policy?.local_calls !== false && !detour;
   const outside = from?.run?.external_networks?.find(({ name }) => to?.run?.external_networks?.some((one) => one.name === name))?.name;
-  const onOutside = outside !== undefined && ({ access: 'allow', access_rule: `Docker's network ${outside}, which both share` } as const);
-  if (onOutside) warnings.push(`on Docker's network ${outside}, no policy applies, and calls are not encrypted`);
+  const { shared: node, obstacle } = local || outside !== undefined ? await placesOf(context, source, target, prefersNear) : {};
+  const detour = (local ? node : undefined)?.conditions?.find(({ reason }) => reason === 'local_calls_off');
+  const isLocal = local && source !== target && node?.policy?.local_calls !== false && !detour;
+  const onOutside =
+    outside !== undefined && node && ({ access: 'allow', access_rule: `Docker's network ${outside}`, outside_network: outside } as const);
+  if (onOutside) warnings.push(`both are on Docker's network ${outside}, where no policy applies, and calls are not encrypted`);
   const invalid = policies.filter(({ ok }) => !ok).flatMap(keyIdsOf);
   if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
   return {
@@ -131,7 +134,7 @@ export async function explainCall(
     ...(node && isLocal && { local_node: node.node_id }),
     ...(node && detour && { local_problem: `node ${node.node_id}: ${detour.message}` }),
     ...(local && { between_nodes: network }),
-    ...(network === 'wireguard' && obstacle !== undefined && { remote_problem: obstacle }),
+    ...(local && network === 'wireguard' && obstacle !== undefined && { remote_problem: obstacle }),
     anonymous_openings: openings,
     warnings,
   };
@@ -175,7 +178,10 @@ async function placesOf(
   const [from, to] = [nodesOf(callers), nodesOf(called)];
   const shared = source === target ? undefined : nodesOf(readyOnOneNode(called)).find((node) => from.includes(node));
   if (prefersNear && to.length > 1) return { shared, obstacle: `the sidecars choose the nearest instance of ${target}` };
-  const [obstacle] = from.flatMap((one) => to.flatMap((other) => (one === other ? [] : (obstacleBetween(one, other) ?? []))));
+  const obstacleOf = (one: Node, other: Node): string | undefined =>
+    obstacleOnNodes({ node: one, service: source }, { node: other, service: target }) ??
+    (areConnected(one, other) ? undefined : `WireGuard has no direct path between ${one.node_id} and ${other.node_id}`);
+  const [obstacle] = from.flatMap((one) => to.flatMap((other) => (one === other ? [] : (obstacleOf(one, other) ?? []))));
   return { shared, obstacle };
 }
 

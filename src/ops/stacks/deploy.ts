@@ -50,7 +50,15 @@ import { findAttachments } from './external-networks.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
 import { planPulls, type PullInput } from './pulls.ts';
 import { requestReturn } from './hand-back.ts';
-import { findOldNames, findOldProject, readLastTakeover, requestTakeover, withOldImages, withTakenImages } from './take-over.ts';
+import {
+  findOldNames,
+  findOldProject,
+  readLastTakeover,
+  requestTakeover,
+  withOldImages,
+  withTakenHostnames,
+  withTakenImages,
+} from './take-over.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
 import { warnOfUnreadLabels } from './traefik.ts';
@@ -121,8 +129,10 @@ async function* convertForNodes(
     return { places: placed.places, taken, attached, ...(old && { built: new Set(first.builds.map(({ image }) => image)) }) };
   });
   if (old) converted.services = await withOldImages(context, { bundle, stack }, old, converted);
+  else if (last.record?.phase === 'running') converted.services = withTakenHostnames(last.record, converted.services);
   if (done) converted.services = yield* withTakenImages(done, converted, services);
-  const staying = prune === true ? [] : services.filter(({ name }) => !converted.services.some((one) => one.name === name));
+  const isStaying = ({ name }: Service): boolean => prune !== true || converted.inactive.includes(name);
+  const staying = services.filter((one) => isStaying(one) && !converted.services.some(({ name }) => name === one.name));
   const holders = { services: [...others, ...staying], containers: ofData && !old ? await findOldNames(context, ofData) : [] };
   const named = converted.services.map((service) => (ofData ? withAllowedName(service, ofData, holders) : { service }));
   for (const { warning: message } of named) if (message !== undefined) yield { type: 'warning', message };

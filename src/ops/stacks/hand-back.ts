@@ -42,7 +42,9 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
     withTimeLimit(context, answerMs, (signal) => agents.findContainers(node, query, signal)),
   );
   const missing = containers.filter(({ id, is_running: isRunning }) => isRunning && !all.some((one) => one.id === id));
-  const cutOff = all.find(({ id, lacks_network: network }) => network !== undefined && containers.some((one) => one.id === id));
+  const cutOff = all.find(
+    ({ id, lacks_network: network }) => network !== undefined && containers.some((one) => one.id === id && one.is_running),
+  );
   const leave = takeover.phase === 'running' ? `stack delete ${stack} --force --wait` : `delete takeover ${stack} --force`;
   const byHand = `To return by hand, run photoncloud-ctl ${leave}. Then run docker compose up --detach --force-recreate`;
   if (missing.length > 0)

@@ -90,7 +90,7 @@ test('the services get the node, the images and all volumes of their containers,
     [anonymous, 'my_shop_data'].map((source) => [source, true]),
   );
   assert.deepEqual([db.run?.pinned_image, web.run?.image], [`postgres:17@${hash('a')}`, hash('2')]);
-  assert.deepEqual([db.run?.hostname, web.run?.hostname], ['1'.repeat(12), undefined]);
+  assert.deepEqual([db.run?.hostname, db.aliases, web.run?.hostname], ['1'.repeat(12), ['1'.repeat(12)], undefined]);
   assert.deepEqual([db.placement?.constraints, web.placement?.constraints], [['node.id in (a)'], ['node.id in (a)']]);
   assert.deepEqual(
     (await takeover()).containers.map(({ image, name, stage }) => [name, stage, image]),

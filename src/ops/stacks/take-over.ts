@@ -26,7 +26,6 @@ import {
   checkMounts,
   checkProject,
   checkSources,
-  hostnameOf,
   type OldProject,
   oldDigestOf,
   type PlannedTakeover,
@@ -137,7 +136,7 @@ export async function withOldImages(
   });
 }
 
-/** Returns the services of a later deployment with their host names of the takeover, and the images that they have by id since then. */
+/** Returns the services of a later deployment with the images that they have by id since the takeover, and says so. */
 export function* withTakenImages(
   takeover: Takeover,
   { pullPolicies, services }: Conversion,
@@ -153,13 +152,18 @@ export function* withTakenImages(
       type: 'note',
       message: `service/${one.name} keeps the image ${imageNameOf(one)} that it had with Docker Compose. ${otherwise}`,
     };
-  return kept.map((service) => {
-    const { hostname } = present.find(({ name }) => name === service.name)?.run ?? {};
-    return withOldHostname(
+  return kept;
+}
+
+/** Returns the services of a later deployment with the host names that they have kept, also after `stack delete`. */
+export function withTakenHostnames({ containers }: Takeover, services: readonly Service[]): Service[] {
+  const kept = containers.filter((one) => one.has_kept_hostname);
+  return services.map((service) =>
+    withOldHostname(
       service,
-      takeover.containers.filter((one) => hostnameOf(one) === hostname),
-    );
-  });
+      kept.filter((one) => one.service === service.name),
+    ),
+  );
 }
 
 /** Writes the record of a takeover. Throws `invalid_argument` if a node has reported invalid containers, and `conflict`. */

@@ -101,7 +101,7 @@ function refuseLostNetworks(facts: NetworkFacts, found: readonly ExternalNetwork
       if (!own.some((one) => one.service === service) || attached.get(record)?.networks.some(({ name }) => name === network.name)) continue;
       throw refusal(
         `the container of ${service} shares the network ${network.name} with other containers, which would not reach ${record}`,
-        `Give the service that network in the compose file, with name: ${network.name} in its entry under networks. Or remove those containers from it`,
+        `Give the service that network in the compose file, with name: ${network.name} in its entry under networks. Or remove those containers: docker ps --all --filter network=${network.name}`,
       );
     }
   }

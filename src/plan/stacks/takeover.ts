@@ -150,18 +150,18 @@ export function checkSources({ containers }: OldProject, services: readonly Serv
 
 /**
  * Returns the service with the default host name of its only container, if that has data: apps such as RabbitMQ keep their data under it.
- * `containers`: those that it replaces; in a later deployment, those whose host name it has.
+ * Other containers can call that name. `containers`: those that it replaces; in a later deployment, that whose host name it has had.
  */
 export function withOldHostname(service: Service, containers: readonly { id: string }[]): Service {
-  const { mode, replicas = 1, run } = service;
+  const { aliases = [], kind, mode, replicas = 1, run } = service;
   const [only, other] = containers;
   const isNamed = run?.hostname !== undefined || run?.network === 'host' || run?.join?.network;
-  if (!run || !only || other || isNamed || mode === 'global' || replicas > 1) return service;
-  return { ...service, run: { ...run, hostname: hostnameOf(only) } };
+  if (!run || !only || other || isNamed || kind === 'job' || mode === 'global' || replicas > 1) return service;
+  return { ...service, aliases: [...aliases, hostnameOf(only)], run: { ...run, hostname: hostnameOf(only) } };
 }
 
 /** Returns the host name that Docker gives a container. */
-export const hostnameOf = ({ id }: { id: string }): string => id.slice(0, 12);
+const hostnameOf = ({ id }: { id: string }): string => id.slice(0, 12);
 
 /** The services of the compose files, and the names of the images that these build. */
 export interface FileImages {
@@ -223,6 +223,7 @@ export function planTakeover(
       is_running: is_running || before?.is_running === true,
       restart: before?.restart ?? restart,
       ...(services.some((one) => one.name === record && one.run?.image === image) && { image }),
+      ...(services.some((one) => one.name === record && one.run?.hostname === hostnameOf({ id })) && { has_kept_hostname: true }),
     };
   };
   return {

@@ -15,7 +15,7 @@ import { tableOf, cgroupNameOf } from '#plan/network/firewall/table-names.ts';
 import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/apps/run.ts';
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
-import type { Assignment, DriverName } from '#model/core/generated.ts';
+import type { Assignment, DriverName, Run } from '#model/core/generated.ts';
 import { explainReason, type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { secretsDirectoryOf, unitSecretsOf } from '#plan/secrets/files-and-variables.ts';
 import type { PublishedPort, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
@@ -416,7 +416,15 @@ export function unitSpecOf(
       container: {
         ...(!isOnHost && !run.join?.network && { hostname: defaultHostnameOf(assignment) }),
         ...containerOptionsOf(run),
+        ...(run.external_networks && { external_networks: withReplicaName(run.external_networks, assignment) }),
       },
     }),
   };
+}
+
+type ExternalNetworks = NonNullable<Run['external_networks']>;
+
+/** Adds the name that Docker Compose gives a replica to its aliases on networks of Docker. */
+function withReplicaName(networks: ExternalNetworks, { service, slot = 0, stack }: Assignment): ExternalNetworks {
+  return stack === undefined ? networks : networks.map((one) => ({ ...one, aliases: [...(one.aliases ?? []), `${service}-${slot + 1}`] }));
 }

@@ -332,6 +332,11 @@ export const agentConditions = [
 ] as const;
 type AgentCondition = (typeof agentConditions)[number];
 
+/** Checks whether a failed action is still needed: a refused route may have been removed meanwhile. */
+function isStillPlanned({ busy, waits }: NodeSnapshot, { actions, blocked }: NodePlan, key: string): boolean {
+  return busy.has(key) || actions.some((one) => one.key === key) || blocked.some(({ reason }) => reason === waits.get(key)?.code);
+}
+
 /** Returns the node's current problems. */
 export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionView[] {
   const found: ConditionView[] = [];
@@ -360,10 +365,7 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
     // A refused certificate does not matter after its service has left the node.
     if (here.has(key) && (wait.code.startsWith('api_') || wait.code === 'certificate_invalid' || wait.code === 'invalid_config'))
       add('certificate_failed', reasonOfFailure(wait));
-    // A refused route may have been removed meanwhile.
-    const isOpen = (): boolean =>
-      snapshot.busy.has(key) || plan.actions.some((one) => one.key === key) || plan.blocked.some(({ reason }) => reason === wait.code);
-    if (wait.code === 'caddy_refused' && isOpen()) add('caddy_refused', reasonOfFailure(wait));
+    if (wait.code === 'caddy_refused' && isStillPlanned(snapshot, plan, key)) add('caddy_refused', reasonOfFailure(wait));
     if (key.startsWith('process/')) add('sidecar_down', reasonOfFailure(wait));
   }
   for (const blocked of plan.blocked) {

@@ -382,7 +382,7 @@ describe('doctor', () => {
       [
         'a firewall that accepts only DNS from containers',
         machine({ trial: { value: { ...packets, names: { resolves: true, calls: false } } } }),
-        ['names', 'fail', /did not reach the sidecar/, /ufw allow from 10\.210/],
+        ['names', 'fail', /did not reach the sidecar/, /ufw allow in on br-\+ from 10\.210/],
       ],
       [
         'an agent that cannot load its rules',

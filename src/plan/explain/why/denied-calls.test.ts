@@ -65,6 +65,7 @@ test("a refused call to a container's address is reported with its cause", () =>
     return findingsOf([
       [keyOf('demo', 'cluster'), meta],
       [keyOf('demo', 'service', 'db'), { name: 'db', protocol: 'tcp', ports: { tcp: 80 }, ...db }],
+      [keyOf('demo', 'node', 'node-1'), { node_id: 'node-1', ip: '10.0.0.1' }],
       [keyOf('demo', 'node', 'node-2'), { node_id: 'node-2', ip: '10.0.0.2', conditions }],
       instance('web', 'node-1', '10.210.0.2'),
       instance('db', 'node-2', '10.213.0.2'),
@@ -75,6 +76,7 @@ test("a refused call to a container's address is reported with its cause", () =>
   assert.match(causeOf({ network: 'wireguard' }) ?? '', /no direct path/);
   const inUse = { type: 'range_in_use', reason: 'range_in_use', message: 'it overlaps', since: '2026-12-01T00:00:00Z' };
   assert.match(causeOf({ network: 'wireguard' }, {}, 'node-1', [inUse]) ?? '', /a condition of one of the two nodes/);
+  assert.match(causeOf({ network: 'wireguard' }, {}, 'node-1', [{ ...inUse, details: { nodes: ['node-3'] } }]) ?? '', /no direct path/);
   assert.match(causeOf({}, { mtls_required: true }) ?? '', /must pass the sidecars/);
   assert.match(causeOf({ mesh_access: 'deny' }) ?? '', /no policy allows them/);
   assert.equal(causeOf({}, {}, 'node-3'), undefined);

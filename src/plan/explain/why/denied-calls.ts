@@ -10,7 +10,7 @@ import { decideAccess, meshAccessOf } from '#plan/network/policies/access-policy
 import { mayCallLocally, needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { networkLookup, networksInAddresses } from '#plan/network/policies/networks.ts';
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
-import { areConnected, routingConditionOf } from '#plan/network/wireguard/obstacles.ts';
+import { areConnected, obstacleOnNodes } from '#plan/network/wireguard/obstacles.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
 
 /** Calls between two services that a node has refused. */
@@ -50,7 +50,7 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
       const isProxied =
         needsSidecars(called) || !mayCallLocally({ ...query, target }, source) || nodes.get(node)?.policy?.local_calls === false;
       const [from, to] = [nodes.get(node), nodes.get(other)];
-      const inMesh = [from, to].some(routingConditionOf) ? 'node' : 'no_path';
+      const inMesh = from && to && obstacleOnNodes({ node: from, service: source }, { node: to, service: target }) ? 'node' : 'no_path';
       const cause: UnroutedCause = isProxied ? 'sidecars' : anyMeshOf(meta) === undefined ? 'no_network' : inMesh;
       // The report may be older than the connection.
       if (cause === 'no_path' && from && to && areConnected(from, to)) continue;

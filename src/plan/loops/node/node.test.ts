@@ -323,7 +323,8 @@ test('a container gets the fields of its service, and the sandbox of Docker unle
   const { container, sandbox } = specOf(run) ?? {};
   assert.deepEqual(container, { hostname: 'web-0', init: true, files: [{ path: '/a', content: 'b', mode: '0444' }] });
   assert.equal(specOf({ ...run, hostname: 'rabbit' })?.container?.hostname, 'rabbit');
-  assert.equal(specOf(run, { stack: 'shop' })?.container?.hostname, 'web-1');
+  assert.equal(specOf(run, { stack: 'shop' })?.container?.hostname, 'web-0');
+  assert.equal(specOf(run, { stack: 'shop', slot: 1 })?.container?.hostname, 'web-2');
   assert.equal(specOf({ ...run, sandbox: { unconfined: ['seccomp'] } }), undefined, 'without a grant');
   assert.deepEqual(sandbox, { capAdd: dockerCapabilities, noNewPrivileges: false, readOnlyRoot: false });
   const strict = specOf({ ...run, sandbox: { strict: true, cap_add: ['KILL'], no_new_privileges: false } })?.sandbox;

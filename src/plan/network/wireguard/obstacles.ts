@@ -1,22 +1,30 @@
 // Finds in the reports of nodes why calls between their containers do not use WireGuard, although the cluster has a mesh. Pure.
-import type { Node } from '#model/core/generated.ts';
+import type { Condition, Node } from '#model/core/generated.ts';
 
-type Condition = NonNullable<Node['conditions']>[number];
+/** One end of a call. */
+export interface CallEnd {
+  node: Node;
+  service: string;
+}
 
 const obstacles = new Set(['wireguard_failed', 'outside_range', 'range_in_use', 'local_calls_off', 'remote_calls_off']);
 
-/** Returns the first condition of a node that keeps some or all of its containers from those of other nodes. */
-export function routingConditionOf(node: Node | undefined): Condition | undefined {
-  return node?.conditions?.find(({ reason = '' }) => obstacles.has(reason));
+/** Returns the conditions of a node that keep some or all of its containers from those of other nodes. */
+export function routingConditionsOf({ conditions = [] }: Node): Condition[] {
+  return conditions.filter(({ reason }) => obstacles.has(reason));
 }
 
-/** Returns, as a sentence, the first obstacle between two nodes; undefined if they report none. */
-export function obstacleBetween(one: Node, other: Node): string | undefined {
-  for (const node of [one, other]) {
-    const message = node.policy?.local_calls === false ? 'it has policy.local_calls = false' : routingConditionOf(node)?.message;
-    if (message !== undefined) return `node ${node.node_id}: ${message}`;
-  }
-  return areConnected(one, other) ? undefined : `WireGuard has no direct path between ${one.node_id} and ${other.node_id}`;
+/** Returns, as a sentence, the first setting or condition of either node that concerns this call; undefined if there is none. */
+export function obstacleOnNodes(caller: CallEnd, callee: CallEnd): string | undefined {
+  const names = (list: unknown, name: string): boolean => !Array.isArray(list) || list.includes(name);
+  const obstacleOn = ({ node, service }: CallEnd, other: CallEnd): string | undefined => {
+    const found = routingConditionsOf(node).find(
+      ({ details = {} }) => names(details['nodes'], other.node.node_id) && names(details['services'], service),
+    );
+    const message = node.policy?.local_calls === false ? 'it has policy.local_calls = false' : found?.message;
+    return message && `node ${node.node_id}: ${message}`;
+  };
+  return obstacleOn(caller, callee) ?? obstacleOn(callee, caller);
 }
 
 /** Checks whether each node reports a handshake with the other. */

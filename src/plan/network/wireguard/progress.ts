@@ -3,7 +3,7 @@
 import { adviceOn } from '#model/explain/advice.ts';
 import { wireguardPort } from '#model/network/wireguard.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { areConnected, routingConditionOf } from './obstacles.ts';
+import { areConnected, routingConditionsOf } from './obstacles.ts';
 
 /** What is known about one node. */
 export interface MeshProgress {
@@ -35,7 +35,7 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
     return { state: 'waiting', text, ...(isSilent && { advice: `let the nodes reach each other at UDP port ${wireguardPort}` }) };
   }
   if (others.length === 0) return { state: 'done', text: 'has its key; there is no other node' };
-  const obstacle = routingConditionOf(node);
+  const [obstacle] = routingConditionsOf(node);
   if (!obstacle) return { state: 'done', text: found.join() };
   const state = obstacle.type === 'outside_range' || obstacle.type === 'range_in_use' ? 'failed' : 'waiting';
   return { state, text: `${found.join()}, but ${obstacle.message}`, advice: `see what to do: photoncloud-ctl why node/${id}` };

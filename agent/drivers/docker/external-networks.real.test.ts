@@ -49,7 +49,7 @@ async function startNeighbour(): Promise<string> {
     name: 'blog-db-1',
     Image: benchImage,
     Entrypoint: sleep,
-    Labels: { 'com.docker.compose.project': 'blog', 'com.docker.compose.service': 'db' },
+    Labels: { 'com.docker.compose.project': 'blog', 'com.docker.compose.service': 'db', 'com.docker.compose.container-number': '1' },
     HostConfig: { NetworkMode: 'caddy' },
     NetworkingConfig: { EndpointsConfig: { caddy: { Aliases: ['db'], IPAMConfig: { IPv4Address: '10.226.0.9' } } } },
   });

@@ -29,6 +29,8 @@ import type { InstallHost } from '#install/context.ts';
 import { tryTool } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 
+const dockerProgram = 'docker';
+
 export async function uninstall({ terminal }: InstallHost, { purge, yes }: { purge: boolean; yes: boolean }): Promise<number> {
   const release = await requireRelease();
   requireRoot();
@@ -36,7 +38,7 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   if (existsSync(unitPrograms['photoncloud-etcd'].settings))
     terminal.err('This machine is a member of etcd. If its cluster continues, that needs: photoncloud-ctl control-plane remove ADDRESS\n');
-  const replaced = (await tryTool('docker', 'ps', '--all', `--filter=name=${takenOverSuffix}$`, '--format={{.Names}}'))?.match(/\S+/g);
+  const replaced = (await tryTool(dockerProgram, 'ps', '--all', `--filter=name=${takenOverSuffix}$`, '--format={{.Names}}'))?.match(/\S+/g);
   if (replaced)
     terminal.err(
       `These containers stay stopped: ${replaced.join(', ')}. To return to them, first run: photoncloud-ctl stack hand-back STACK\n`,

@@ -21,8 +21,8 @@ import { answerMs } from './existing.ts';
 
 /**
  * Requests that the controller deletes a stack, and starts the containers that it has replaced. Also cancels a takeover. Throws `not_found`
- * if there was none, and `invalid_argument` if a container or its network was removed; without `force`, also if the stack or the place of its data has
- * changed.
+ * if there was none, and `invalid_argument` if a container or its network was removed; without `force`, also if the stack or the place
+ * of its data has changed.
  * @role operator, changes
  */
 export async function handBackStack(context: AgentsContext, { force, stack }: { stack: string; force?: boolean }): Promise<Changed> {

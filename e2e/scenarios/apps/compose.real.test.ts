@@ -72,9 +72,12 @@ function write(stack: keyof typeof published): string {
 test('two stacks on one machine each have a db, and their services reach their own one', async () => {
   await apply(cluster, { kind: 'ClusterMeta', cluster_id: cluster.clusterId, environment: 'prod', mesh_access: 'deny' });
   const stacks = ['blog', 'shop'] as const;
-  const deployed = await Promise.all(stacks.map((stack) => cluster.ctl(['stack', 'deploy', stack, '-f', write(stack), '--wait=300s'])));
-  const status = await cluster.ctl(['stack', 'status', 'shop']);
-  for (const { code, stderr, stdout } of deployed) assert.equal(code, 0, stdout + stderr + status.stdout);
+  // In turn: each deployment checks which stored service has its container_name.
+  for (const stack of stacks) {
+    const { code, stderr, stdout } = await cluster.ctl(['stack', 'deploy', stack, '-f', write(stack), '--wait=300s']);
+    assert.equal(code, 0, stdout + stderr + (await cluster.ctl(['stack', 'status', stack])).stdout);
+    assert.equal(/not named main_db\.local in Docker, because blog-db has that name/.test(stdout + stderr), stack === 'shop');
+  }
   const listed = await cluster.ctl(['stack', 'list', '-o', 'json']);
   assert.deepEqual(
     JSON.parse(listed.stdout),

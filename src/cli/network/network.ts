@@ -7,6 +7,9 @@ import { durationFlag } from '#cli/core/command.ts';
 import { printText } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
+const untested =
+  'this has tried no call between containers: the agents now do that, and photoncloud-ctl problems shows a path that fails\n';
+
 export function addNetworkCommands(program: Command): void {
   program
     .command('network')
@@ -19,7 +22,10 @@ export function addNetworkCommands(program: Command): void {
       const enabled = await context.ops.enableNetwork({ range });
       printText(context, enabled, () => textOf(enabled));
       // There, nodes behind NAT may have no direct path, and need none.
-      return enabled.since_install ? exitCodes.done : showWait(context, context.ops.waitConnected({ timeoutMs }), timeoutMs);
+      if (enabled.since_install) return exitCodes.done;
+      const code = await showWait(context, context.ops.waitConnected({ timeoutMs }), timeoutMs);
+      if (code === exitCodes.done) context.terminal.err(untested);
+      return code;
     });
 }
 

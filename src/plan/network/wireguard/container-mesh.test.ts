@@ -75,6 +75,8 @@ test('a node counts as connected only if both ends are alive and say so', () => 
   assert.match(progress(), /^waiting \| not connected to b \| .*UDP port 51830/);
   cluster.put('node', { node_id: 'b', ip: '192.0.2.2', ...offering('b', 'a') });
   assert.equal(progress(), 'done | connected to b');
+  cluster.put('node', { node_id: 'a', ip: '192.0.2.1', ...offering('a', 'b'), policy: { local_calls: false } });
+  assert.match(progress(), /^failed \| connected to b, but its containers are not routed: it has policy.local_calls = false \| remove/);
   const conditions = [{ type: 'outside_range', reason: 'outside_range', message: 'web is not routed', since: '2026-12-01T00:00:00Z' }];
   cluster.put('node', { node_id: 'a', ip: '192.0.2.1', ...offering('a', 'b'), conditions });
   assert.match(progress(), /^failed \| connected to b, but web is not routed \| .*why node\/a/);

@@ -12,7 +12,7 @@ export interface MeshProgress {
   advice?: string;
 }
 
-/** Returns the progress of a node. Only a range makes it fail: the operator may install a package or open a port meanwhile. */
+/** Returns the progress of a node. Only a range or its policy makes it fail: the operator may install a package or open a port meanwhile. */
 export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: string): MeshProgress {
   const node = nodes.get(id)?.record;
   if (!node) return { state: 'done', text: 'is deleted' };
@@ -35,6 +35,12 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
     return { state: 'waiting', text, ...(isSilent && { advice: `let the nodes reach each other at UDP port ${wireguardPort}` }) };
   }
   if (others.length === 0) return { state: 'done', text: 'has its key; there is no other node' };
+  if (node.policy?.local_calls === false)
+    return {
+      state: 'failed',
+      text: `${found.join()}, but its containers are not routed: it has policy.local_calls = false`,
+      advice: `remove that from node-agent.toml on ${id}, and restart its agent; or keep it, and its calls pass the sidecars`,
+    };
   const [obstacle] = routingConditionsOf(node);
   if (!obstacle) return { state: 'done', text: found.join() };
   const state = obstacle.type === 'outside_range' || obstacle.type === 'range_in_use' ? 'failed' : 'waiting';

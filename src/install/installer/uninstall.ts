@@ -14,12 +14,14 @@ import {
   unitUsers,
   wireguardUnit,
 } from '#model/install/installation.ts';
+import { containerEngines, engineSocketOf } from '#model/nodes/container-engines.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
 import { isPurged } from '#plan/install/files.ts';
 import { ownUfwRules } from '#plan/install/ufw.ts';
 import { readTable } from '#platform/config.ts';
+import { askEngine } from '#platform/system/engine-request.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { runUfw } from '#platform/system/ufw.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -29,20 +31,14 @@ import type { InstallHost } from '#install/context.ts';
 import { tryTool } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 
-const dockerProgram = 'docker';
-
 export async function uninstall({ terminal }: InstallHost, { purge, yes }: { purge: boolean; yes: boolean }): Promise<number> {
   const release = await requireRelease();
   requireRoot();
   const data = await dataPaths();
-  const { data_dir: dataDir } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
+  const { data_dir: dataDir, docker = {} } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   if (existsSync(unitPrograms['photoncloud-etcd'].settings))
     terminal.err('This machine is a member of etcd. If its cluster continues, that needs: photoncloud-ctl control-plane remove ADDRESS\n');
-  const replaced = (await tryTool(dockerProgram, 'ps', '--all', `--filter=name=${takenOverSuffix}$`, '--format={{.Names}}'))?.match(/\S+/g);
-  if (replaced)
-    terminal.err(
-      `These containers stay stopped: ${replaced.join(', ')}. To return to them, first run: photoncloud-ctl stack hand-back STACK\n`,
-    );
+  await warnOfOldContainers(terminal, docker as EngineSettings);
   if (!yes) await confirm(terminal, purge ? data : undefined);
   await endTrial();
   // Removing a unit lets systemd read its files again.
@@ -72,6 +68,24 @@ export async function uninstall({ terminal }: InstallHost, { purge, yes }: { pur
   if (!purge && data.length > 0)
     terminal.out(`Its volumes stay, and so do ${data.join(', ')}. \`photoncloud-ctl install\` starts it again.\n`);
   return exitCodes.done;
+}
+
+/** `[docker]` of the agent's configuration. */
+type EngineSettings = Parameters<typeof engineSocketOf>[0];
+
+/** Names the containers that a stack has taken over, as nothing starts them afterwards. An engine that does not respond has none to name. */
+export async function warnOfOldContainers(terminal: Pick<InstallHost['terminal'], 'err'>, settings: EngineSettings): Promise<void> {
+  const { socketPath = containerEngines.docker.socket } = engineSocketOf(settings);
+  const filters = encodeURIComponent(JSON.stringify({ name: [takenOverSuffix] }));
+  const listed = await askEngine<{ Names: string[] }[]>(socketPath, `/containers/json?all=true&filters=${filters}`).catch(() => []);
+  // Links add further names, as /app/db.
+  const names = listed
+    .flatMap(({ Names }) => Names.map((name) => name.replace(/^\//, '')))
+    .filter((name) => name.endsWith(takenOverSuffix) && !name.includes('/'));
+  if (names.length > 0)
+    terminal.err(
+      `These containers stay stopped: ${names.sort().join(', ')}. To return to them, first run: photoncloud-ctl stack hand-back STACK\n`,
+    );
 }
 
 /** Returns the directories with the output of the processes that ran as units. */

@@ -18,6 +18,7 @@ import {
   type ClusterSnapshot,
   type ClusterTables,
   emptyTables,
+  noteReadiness,
   putParsed,
   removeKey,
 } from '#plan/core/cluster/snapshot.ts';
@@ -166,6 +167,7 @@ export class ClusterView {
     const { clusterId } = this.tables;
     const parsed = parseEntry(clusterId, kv);
     if (!parsed) return;
+    if (parsed.ok && parsed.kind === 'instance') noteReadiness(this.#readySinceMs, this.tables, parsed.entry, this.#clock.monotonic());
     this.#recall.around(this.tables, kv.key, () => putParsed(this.tables, parsed));
     if (!parsed.ok) {
       const [problem] = parsed.invalid.problems;
@@ -181,7 +183,7 @@ export class ClusterView {
     else if (parsed.ok && parsed.kind === 'node') this.#noteNode(parsed.entry.record);
     else if (parsed.ok && parsed.kind === 'node-report') this.#noteHeartbeat(parsed.ids['node_id'] ?? '', parsed.entry.record);
     else if (parsed.ok && parsed.kind === 'ingress') this.#noteIngress(parsed.ids['node_id'] ?? '');
-    else if (parsed.ok && parsed.kind === 'instance') this.#noteInstance(kv.key, parsed.entry.record);
+    else if (parsed.ok && parsed.kind === 'instance') this.#noteInstance(parsed.entry.record);
   }
 
   #remove(key: string): void {
@@ -223,9 +225,7 @@ export class ClusterView {
     this.#absentSinceMs.set(nodeId, this.#clock.monotonic());
   }
 
-  #noteInstance(key: string, record: ServiceInstance): void {
-    if (record.state !== 'ready') this.#readySinceMs.delete(key);
-    else if (!this.#readySinceMs.has(key)) this.#readySinceMs.set(key, this.#clock.monotonic());
+  #noteInstance(record: ServiceInstance): void {
     this.#avoid(record.node_id, portsTaken(record));
     this.#reporters.add(record.node_id);
   }

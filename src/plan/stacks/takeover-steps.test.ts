@@ -55,6 +55,11 @@ class TakenCluster extends ModelCluster {
       this.put('instance', { ...one, state: 'unhealthy', reason: 'exited', reason_code: 'exited', restarts: 9 });
   }
 
+  /** The app is ready again before the next report. */
+  restart(service: string): void {
+    for (const one of this.instances(service)) this.put('instance', { ...one, restarts: (one.restarts ?? 0) + 1 });
+  }
+
   override runAgents(): void {
     for (const { record: order } of this.tables.orders.get('a')?.values() ?? []) {
       if (order.task === 'hand_back') this.#isOldRunning = true;
@@ -125,6 +130,36 @@ test('an app that crashes soon after it was ready ends the takeover', () => {
   cluster.becomesReady = () => false;
   cluster.crash('shop-web');
   assert.deepEqual([cluster.after(60), cluster.takeover.failed_service], ['returned', 'shop-web']);
+});
+
+test('a restart between two reports begins the ten seconds again', () => {
+  const [steady, restarted] = [new TakenCluster(), new TakenCluster()];
+  for (const cluster of [steady, restarted]) assert.equal(cluster.after(4, db, web), 'starting');
+  restarted.restart('shop-web');
+  assert.deepEqual([steady.after(6), restarted.after(6), restarted.after(4)], ['running', 'starting', 'running']);
+});
+
+test('an app that is always reported as ready, but keeps restarting, ends the takeover at its limit', () => {
+  const cluster = new TakenCluster();
+  cluster.after(0, db, web);
+  const phaseAt = (ms: number): Takeover['phase'] => {
+    while (cluster.nowMs < ms && cluster.after(5) === 'starting') cluster.restart('shop-web');
+    return cluster.takeover.phase;
+  };
+  const sinceMs = Date.parse(cluster.takeover.since);
+  assert.deepEqual([phaseAt(sinceMs + 290_000), phaseAt(sinceMs + 320_000)], ['starting', 'returned']);
+  assert.equal(cluster.takeover.problem, 'shop-web was not ready after 5m: it keeps restarting');
+});
+
+test('a leader that begins after the limit does not take an earlier restart for a late one', () => {
+  const cluster = new TakenCluster();
+  cluster.after(0, db, web);
+  cluster.restart('shop-db');
+  cluster.restart('shop-web');
+  cluster.nowMs += 400_000;
+  cluster.leaderSinceMs = cluster.monotonicMs += 400_000;
+  for (const key of cluster.readySinceMs.keys()) cluster.readySinceMs.set(key, cluster.monotonicMs);
+  assert.deepEqual([cluster.after(0), cluster.after(10)], ['starting', 'running']);
 });
 
 test('the old containers start only after the last instance has ended, and a failure to start them is recorded', () => {

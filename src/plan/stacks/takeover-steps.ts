@@ -4,7 +4,7 @@
 import { revisionOfStored } from '#model/apps/revision.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { age } from '#model/core/duration.ts';
-import type { Service, Takeover, VolumeOrder } from '#model/core/generated.ts';
+import type { Service, ServiceInstance, Takeover, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -152,7 +152,7 @@ function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress 
 }
 
 function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
-  const { memory, monotonicMs, nowMs, tables } = context.snapshot;
+  const { memory, monotonicMs, tables } = context.snapshot;
   const names = Object.keys(takeover.services);
   const instances = names.flatMap((name) => [...(tables.instances.get(name)?.values() ?? [])]);
   const isCrashing = (name: string): boolean =>
@@ -171,8 +171,22 @@ function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
     return progress.state === 'done' ? [] : [{ name, ...progress, ...(mayRecover && { state: 'waiting' }) }];
   });
   if (first) return waitFor(context, takeover, [first, ...others], 1000 * takeover.timeout_s);
-  const leftMs = Math.max(...instances.map(({ key }) => (memory.readySinceMs.get(key) ?? -Infinity) + steadyMs - monotonicMs));
-  return leftMs > 0 ? { message: 'checking that the services stay ready', retryAt: nowMs + leftMs } : { phase: 'running' };
+  return awaitSteadiness(context, takeover, instances);
+}
+
+/** Waits until each instance has been ready for `steadyMs`. An app that restarts more often than that must not make it wait for ever. */
+function awaitSteadiness(context: PlanContext, takeover: Takeover, instances: readonly Entry<ServiceInstance>[]): Step {
+  const { memory, monotonicMs, nowMs } = context.snapshot;
+  const sinceOf = ({ key }: { key: string }): number => memory.readySinceMs.get(key) ?? -Infinity;
+  const sinceMs = Math.max(...instances.map(sinceOf));
+  const last = instances.find((one) => sinceOf(one) === sinceMs)?.record;
+  if (!last || monotonicMs - sinceMs >= steadyMs) return { phase: 'running' };
+  const limitMs = 1000 * takeover.timeout_s;
+  const isLate = nowMs - (monotonicMs - sinceMs) > (parseTimestamp(takeover.since) ?? 0) + limitMs;
+  // To a new leader, all instances have just become ready.
+  if (isLate && last.restarts && sinceMs > memory.leaderSinceMs + steadyMs)
+    return waitFor(context, takeover, [{ name: last.service, state: 'waiting', text: 'it keeps restarting' }], limitMs);
+  return { message: 'checking that the services stay ready', retryAt: nowMs + sinceMs + steadyMs - monotonicMs };
 }
 
 /** Deletes the services, grants and policies of the stack, each in an action of its own. Returns undefined when nothing of it can run. */

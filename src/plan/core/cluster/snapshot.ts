@@ -159,7 +159,7 @@ export interface ClusterMemory {
   leaderSinceMs: number;
   /** Node id → since when its liveness is absent. A node that is not listed was never seen alive, or is alive. */
   readonly absentSinceMs: ReadonlyMap<string, number>;
-  /** Instance key → since when it is ready. */
+  /** Instance key → since when it is ready, without a restart. */
   readonly readySinceMs: ReadonlyMap<string, number>;
   /** Machine → port → until when it is not allocated, as another process used it. */
   readonly avoidedPorts: ReadonlyMap<string, ReadonlyMap<number, number>>;
@@ -261,6 +261,19 @@ export function emptyMemory(): ClusterMemory {
     clockOffMs: new Map(),
     recall: { instances: new Map(), assignments: new Map() },
   };
+}
+
+/** Updates `readySinceMs` for the new record of an instance. Call it before `putParsed`. */
+export function noteReadiness(
+  readySinceMs: Map<string, number>,
+  tables: ClusterTables,
+  { key, record }: Entry<t.ServiceInstance>,
+  monotonicMs: number,
+): void {
+  // An app may crash and be ready again between two reports.
+  const hasRestarted = tables.instances.get(record.service)?.get(record.instance_id)?.record.restarts !== record.restarts;
+  if (record.state !== 'ready') readySinceMs.delete(key);
+  else if (hasRestarted || !readySinceMs.has(key)) readySinceMs.set(key, monotonicMs);
 }
 
 /** Puts a record into its table, in place of the previous one under its key. Ignores kinds that the planner does not read. */

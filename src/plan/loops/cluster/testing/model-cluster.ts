@@ -23,6 +23,7 @@ import {
   type ClusterTables,
   emptyTables,
   type ImageAnswer,
+  noteReadiness,
   putParsed,
   removeKey,
   type Schedules,
@@ -301,14 +302,12 @@ export class ModelCluster {
     this.store.set(key, stored);
     const parsed = parseEntry(clusterId, { key, ...stored, lease: parseKey(clusterId, key)?.kind === 'liveness' ? '1' : '0' });
     if (!parsed) return;
+    if (parsed.ok && parsed.kind === 'instance') noteReadiness(this.readySinceMs, this.tables, parsed.entry, this.monotonicMs);
     this.recall.around(this.tables, key, () => putParsed(this.tables, parsed));
     for (const [id, { record }] of this.tables.ingress) {
       if (this.tables.nodes.get(id)?.record.ingress_revision === record.revision) this.ingressBehindSinceMs.delete(id);
       else if (!this.ingressBehindSinceMs.has(id)) this.ingressBehindSinceMs.set(id, this.monotonicMs);
     }
-    if (!parsed.ok || parsed.kind !== 'instance') return;
-    if (parsed.entry.record.state !== 'ready') this.readySinceMs.delete(key);
-    else if (!this.readySinceMs.has(key)) this.readySinceMs.set(key, this.monotonicMs);
   }
 
   #remove(key: string): void {

@@ -99,7 +99,12 @@ test("the list has only other programs' networks and containers, within the node
   await createNetwork('caddy');
   await startNeighbour();
   await engine.start(await create({ external_networks: [{ name: 'caddy' }] }));
-  const caddy = { name: 'caddy', has_ipv6: false, is_internal: false, containers: [{ project: 'blog', service: 'db' }] };
+  const caddy = {
+    name: 'caddy',
+    has_ipv6: false,
+    is_internal: false,
+    containers: [{ container: 'blog-db-1', project: 'blog', service: 'db' }],
+  };
   assert.deepEqual(await engine.externalNetworks.list(), [caddy]);
   assert.deepEqual(await engineOf(['docker_network:other', 'network']).externalNetworks.list(), []);
 });

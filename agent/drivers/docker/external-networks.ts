@@ -47,7 +47,7 @@ export class ExternalNetworks {
         containers: foreign
           .filter(({ NetworkSettings }) => Object.hasOwn(NetworkSettings?.Networks ?? {}, Name))
           .map(placeInCompose)
-          .map(({ project, service }) => ({ project, service })),
+          .map(({ container, project, service }) => ({ container, project, service })),
       }));
   }
 

@@ -127,10 +127,10 @@ test('a deployer keeps the networks of an operator, and gets a note that it find
 });
 
 test('a network that the project has created is attached once another project has joined it', async () => {
-  const found = proxy({ containers: [{ project: 'shop', service: 'web' }] });
+  const found = proxy({ containers: [{ container: 'shop-web-1', project: 'shop', service: 'web' }] });
   const { deploy } = await cluster({ a: [], b: found }, { web }, { name: 'proxy' });
   assert.equal((await deploy()).networks, undefined);
-  found[0]?.containers.push({ project: 'blog', service: 'ghost' });
+  found[0]?.containers.push({ container: 'ghost', project: 'blog', service: 'ghost' });
   const { networks } = await deploy();
   assert.deepEqual(networks, [{ name: 'proxy', aliases: ['web', 'shop-web-1'] }]);
   found[0]?.containers.pop();
@@ -145,7 +145,7 @@ test('a service that shares a volume with an attached one runs on the same node'
 });
 
 test('a deployment warns if another project on the network has the name of a service', async () => {
-  const containers = ['web', 'db'].map((service) => ({ project: 'blog', service }));
+  const containers = ['web', 'db'].map((service) => ({ container: service, project: 'blog', service }));
   const { deploy } = await cluster({ a: [], b: proxy({ containers }) }, { web, db: { image: 'db' } });
   assert.deepEqual((await deploy()).said.match(/In shop-web, the name \w+|use shop-\w+/g), ['In shop-web, the name db', 'use shop-db']);
 });
@@ -163,4 +163,11 @@ test("a service with Traefik's labels on only that network names it for Traefik"
 test('an answer with missing fields is not a network', () => {
   const [valid] = proxy();
   assert.deepEqual([valid, null, { ...valid, containers: [null] }, { name: 'a' }].map(isExternalNetwork), [true, false, false, false]);
+});
+
+test('an answer in which a shell would interpret the name of a container is not a network', () => {
+  const answers = ['edge-web_1.old', 'x; reboot', '--force'].flatMap((container) =>
+    proxy({ containers: [{ container, project: '', service: '' }] }),
+  );
+  assert.deepEqual(answers.map(isExternalNetwork), [true, false, false]);
 });

@@ -147,15 +147,29 @@ test('if the files do not match the containers, nothing is written', async () =>
 
 test('a project with other files, ports or networks than those of the deployment is refused', async () => {
   const { deploy, node, web } = await cluster();
-  const containers = ['my_shop', 'edge'].map((project) => ({ project, service: 'web' }));
+  const containers = ['my_shop', 'edge'].map((project) => ({ container: `${project}-web-1`, project, service: 'web' }));
   node.networks.push({ name: 'my_shop_default', has_ipv6: false, is_internal: false, containers });
   Object.assign(web, { files: ['/my_shop/compose.yaml', '/my_shop/prod.yaml'], ports: [80] });
-  await assert.rejects(deploy({ takeOver }), { message: /web shares the network my_shop_default/ });
+  await assert.rejects(deploy({ takeOver }), {
+    message: /web shares the network my_shop_default with edge-web-1, which/,
+    next: /docker network disconnect my_shop_default edge-web-1$/,
+  });
   containers.pop();
   await assert.rejects(deploy({ takeOver }), { message: /created with \/my_shop\/prod.yaml/ });
   web.files.pop();
   await assert.rejects(deploy({ takeOver }), { message: /publishes port 80/ });
   await deploy({ takeOver, services: { ...files, web: { image: 'web', ports: ['80:80'] } } });
+});
+
+test('the advice for a shared network names no container of the project, and has no command with an unusual name', async () => {
+  const { deploy, node } = await cluster();
+  const others = Array.from({ length: 10 }, (_, number) => ({ container: `c${number}`, project: '', service: '' }));
+  const containers = [{ container: 'web-1', project: 'my_shop', service: 'web' }, ...others];
+  node.networks.push({ name: '$(reboot)\u001b', has_ipv6: false, is_internal: false, containers });
+  await assert.rejects(deploy({ takeOver }), {
+    message: /\\u001b with c0, c1, .*c7 and 2 more, which/,
+    next: /docker network disconnect NETWORK CONTAINER$/,
+  });
 });
 
 test('a name that a stopped container of the project has is only an alias, until that is renamed', async () => {

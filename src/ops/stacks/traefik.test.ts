@@ -142,3 +142,12 @@ test('there is no warning if the labels are off, or if a Traefik may share a net
 test('a node that does not respond has no Traefik for a service without a network of Docker', async () => {
   assert.notDeepEqual(await (await cluster({})).deploy(web([host])), []);
 });
+
+test('a node that does not respond may have a Traefik for a service that is attached to a network of Docker', async () => {
+  const nodes: Record<string, MemoryNode> = { a: { networks: [{ name: 'proxy', has_ipv6: false, is_internal: false, containers: [] }] } };
+  const { deploy } = await cluster(nodes);
+  const shared = web([host], 'networks: [proxy]');
+  assert.notDeepEqual(await deploy(shared), []);
+  delete nodes['a'];
+  assert.deepEqual(await deploy(shared), []);
+});

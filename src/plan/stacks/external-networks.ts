@@ -3,6 +3,7 @@
 // its node, a service keeps the networks that its grant covers.
 import type { Node, Service } from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
+import { isName } from '#plan/volumes/outside-writers.ts';
 import { companionsOf, type ExistingFacts, ignoring, machinesOf, refusal } from './existing-data.ts';
 import { constraintFor, isTrusted, mayRun } from './paths.ts';
 
@@ -11,8 +12,8 @@ export interface ExternalNetwork {
   name: string;
   has_ipv6: boolean;
   is_internal: boolean;
-  /** Those of other programs, running or not. Both names are empty unless Docker Compose has created the container. */
-  containers: { project: string; service: string }[];
+  /** Those of other programs, running or not. Project and service are empty unless Docker Compose has created the container. */
+  containers: { container: string; project: string; service: string }[];
 }
 
 /** A network to which the compose files give a name of its own, so that other projects can join it. */
@@ -45,13 +46,16 @@ export interface Attachments {
 /** By node. */
 type Answers = ReadonlyMap<string, readonly ExternalNetwork[]>;
 
+const mostNames = 8;
+
 const idsOf = (nodes: readonly Node[]): string[] => nodes.map(({ node_id: id }) => id);
 const namesOf = (networks: readonly { name: string }[]): string => networks.map(({ name }) => name).join(', ');
 
-/** Checks a part of an agent's answer. */
+/** Checks a part of an agent's answer, whose names of containers become part of commands that an operator copies. */
 export function isExternalNetwork(value: unknown): value is ExternalNetwork {
   const { containers, has_ipv6: hasIpv6, is_internal: isInternal, name } = isObject(value) ? value : {};
-  const isContainer = (one: unknown): boolean => isObject(one) && typeof one['project'] === 'string' && typeof one['service'] === 'string';
+  const isContainer = (one: unknown): boolean =>
+    isObject(one) && isName(one['container']) && typeof one['project'] === 'string' && typeof one['service'] === 'string';
   const hasOptions = typeof hasIpv6 === 'boolean' && typeof isInternal === 'boolean';
   return typeof name === 'string' && hasOptions && Array.isArray(containers) && containers.every(isContainer);
 }
@@ -99,9 +103,13 @@ function refuseLostNetworks(facts: NetworkFacts, found: readonly ExternalNetwork
     const own = network.containers.filter((one) => !othersOn(network, facts).includes(one));
     for (const [record, service] of facts.project.services) {
       if (!own.some((one) => one.service === service) || attached.get(record)?.networks.some(({ name }) => name === network.name)) continue;
+      const others = othersOn(network, facts).map(({ container }) => container);
+      const more = others.length > mostNames ? ` and ${others.length - mostNames} more` : '';
+      // Docker allows any character in the name of a network.
+      const command = `docker network disconnect ${isName(network.name) ? network.name : 'NETWORK'} ${others.length === 1 ? others.join() : 'CONTAINER'}`;
       throw refusal(
-        `the container of ${service} shares the network ${network.name} with other containers, which would not reach ${record}`,
-        `Give the service that network in the compose file, with name: ${network.name} in its entry under networks. Or remove those containers: docker ps --all --filter network=${network.name}`,
+        `the container of ${service} shares the network ${network.name} with ${others.slice(0, mostNames).join(', ')}${more}, which would not reach ${record}`,
+        `Give the service that network in the compose file, with name: ${network.name} in its entry under networks. Or disconnect each of the other containers: ${command}`,
       );
     }
   }

@@ -30,7 +30,7 @@ export interface ComposeContainer extends Pick<OldContainer, 'id' | 'is_running'
   digests: string[];
   /** Its writable volumes and bind mounts, without system paths. */
   written: { source: string; target: string }[];
-  /** The compose files and env files with which it was created, if they still exist. */
+  /** The compose files and env files with which it was created, unless they are known to be missing. */
   files: string[];
   /** The fixed ports of the machine that it publishes. */
   ports: number[];
@@ -70,7 +70,8 @@ export function howToStop(writers: readonly string[]): string {
   return `Stop the container on its machine, but do not remove it yet: ${stop}. If both may write there, give it the label ${sharingLabel}=true`;
 }
 
-const isName = (value: unknown): boolean => typeof value === 'string' && /^\w[\w.-]{0,254}$/.test(value);
+/** Checks whether a value is a name of Docker that needs no quotes in a shell. */
+export const isName = (value: unknown): boolean => typeof value === 'string' && /^\w[\w.-]{0,254}$/.test(value);
 const isPath = (value: unknown): boolean => typeof value === 'string' && /^\/\P{Cc}{0,4095}$/u.test(value);
 const isSource = (value: unknown): boolean => isName(value) || isPath(value);
 const isListOf = (isValid: (one: unknown) => boolean, list: unknown): boolean => Array.isArray(list) && list.every(isValid);

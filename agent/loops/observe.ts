@@ -141,6 +141,7 @@ export interface Machine {
   caddy: Observed<unknown>;
   /** As of Caddy's last answer. */
   caddyFeatures: readonly CaddyFeature[];
+  secondWriters: NodeSnapshot['secondWriters'];
 }
 
 export interface ObserverInterfaces extends Pick<AgentInterfaces, 'caddy' | 'clock' | 'engines' | 'processes' | 'sidecar'> {
@@ -191,7 +192,10 @@ export class Observer {
       const ids = known ? undefined : await this.#interfaces.engines[driver]?.alive?.();
       if (ids) alive[driver] = ids;
     }
-    return { engines: Object.fromEntries(engines), alive, networks, processes, caddy, caddyFeatures: this.#caddyFeatures };
+    const secondWriters = await listEngines(this.#interfaces.engines)
+      .find((one) => one.secondWriters)
+      ?.secondWriters?.list();
+    return { engines: Object.fromEntries(engines), alive, secondWriters, networks, processes, caddy, caddyFeatures: this.#caddyFeatures };
   }
 
   /** Returns the warnings of all engines together; undefined if one of them does not answer. */

@@ -129,6 +129,7 @@ export class SnapshotMaker {
       engines: machine.engines,
       alive: machine.alive,
       unusableDisks: this.#context.disks.unusable(),
+      secondWriters: machine.secondWriters,
       networks: machine.networks,
       ...(processUsers && { processUsers }),
       ...(packetFilter && { packetFilter }),

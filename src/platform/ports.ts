@@ -11,7 +11,7 @@ import type { ProbeTarget } from '#plan/apps/health/probing.ts';
 import type { RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import type { CallCount } from '#plan/explain/usage/error-rates.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
-import type { BesideResult, CheckFailure, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
+import type { BesideResult, CheckFailure, SecondWriter, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 
 // ---------------------------------------------------------------- time and randomness
 
@@ -131,6 +131,8 @@ export interface Engine {
   list(): Promise<Unit[]>;
   /** Whether it wrote its firewall rules with nftables instead of iptables, as of the last `list`. */
   hasNftablesBackend?(): boolean;
+  /** The containers that it has killed after a takeover, or could not kill. `list` does not ask the engine. */
+  readonly secondWriters?: { list(): Promise<readonly SecondWriter[]> };
   /** Ids of the units that have a process on this machine, read without the engine; undefined if the kernel hides processes. */
   alive?(): Promise<ReadonlySet<string> | undefined>;
   /** Returns the id of the new unit, or of the instance's existing one. */

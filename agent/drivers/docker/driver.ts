@@ -1,6 +1,7 @@
 // The driver docker: apps as containers of a Docker engine.
 import { pathsOf } from '#agent/config/config.ts';
 import type { Driver, DriverContext } from '#agent/core/driver.ts';
+import { LastKnown } from '#agent/network/firewall/last-known.ts';
 import { PullGuard } from '#agent/network/firewall/pull-guard.ts';
 import { Archives } from '#agent/volumes/archives.ts';
 import { defaultNetworkPool } from '#model/network/defaults.ts';
@@ -15,7 +16,7 @@ import { DockerStats } from './stats.ts';
 import { usageOfContainer } from './usage.ts';
 
 /** Opens the driver; undefined if `docker.enabled` is false. Throws `invalid_config` if the pool of networks is invalid. */
-export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'clock' | 'config' | 'log'>): Driver | undefined {
+export function openDockerDriver({ clock, config, files, log }: Omit<DriverContext, 'starter'>): Driver | undefined {
   const { cluster, docker, mesh, node } = config;
   if (!docker.enabled) return undefined;
   const socket = engineSocketOf(docker);
@@ -34,6 +35,10 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     ceiling: config.policy.host_access,
     pools: config.pools,
     pullGuard,
+    savedWriters: {
+      takenOver: new LastKnown(files, pathsOf(config.data_dir).takenOver, ['project', 'service', 'successor']),
+      writers: new LastKnown(files, pathsOf(config.data_dir).secondWriters, ['container', 'service', 'seen_at']),
+    },
   });
   const logs = new DockerLogs(common);
   const stats = new DockerStats(socket.socketPath);
@@ -43,7 +48,7 @@ export function openDockerDriver({ clock, config, log }: Pick<DriverContext, 'cl
     directories: engine.volumes,
     foreign: engine.foreign,
     externalNetworks: engine.externalNetworks,
-    oldContainers: new DockerOldContainers(common),
+    oldContainers: new DockerOldContainers({ ...common, secondWriters: engine.secondWriters }),
     oneShots: engine.oneShots,
     readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
     measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),

@@ -1,6 +1,6 @@
 // The Docker engine of a node, behind the Engine port.
-// Guarantees: changes only containers and networks with this cluster's and node's labels. Never uses exec. Publishes ports only on the
-// requested address. Every call has a timeout.
+// Guarantees: changes only containers and networks with this cluster's and node's labels, apart from `secondWriters`. Never uses exec.
+// Publishes ports only on the requested address. Every call has a timeout.
 // The caller must: cancel its subscriptions, or the process does not exit.
 import { buffer } from 'node:stream/consumers';
 import type Docker from 'dockerode';
@@ -46,9 +46,9 @@ import { readSecretEnv } from '#agent/grants/env-file.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import type { Ceiling } from '#agent/grants/host-paths.ts';
 import type { PullGuard } from '#agent/network/firewall/pull-guard.ts';
-import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
-import { ForeignDataFinder, placeInCompose } from './foreign-data.ts';
+import { ForeignDataFinder } from './foreign-data.ts';
+import { type SavedWriters, SecondWriters } from './second-writers.ts';
 import { holdOpen } from './shared-files.ts';
 import { StartQueue } from './start-queue.ts';
 import { EngineStorage, type StorageInfo } from './storage.ts';
@@ -74,6 +74,7 @@ export interface DockerOptions extends EngineSocket, NetworkOptions {
   configDirectory?: string;
   /** Absent if the agent must leave the packet filter alone. */
   pullGuard?: PullGuard | undefined;
+  savedWriters?: SavedWriters;
   clock?: Clock;
   log?: Log;
 }
@@ -136,6 +137,7 @@ export class DockerEngine implements ContainerEngine {
   readonly volumes: DockerVolumes;
   readonly storage = new EngineStorage(() => this.#asked());
   readonly foreign: ForeignDataFinder;
+  readonly secondWriters: SecondWriters;
   readonly held: HeldStarts;
   readonly oneShots: DockerOneShots;
   readonly #starts: StartQueue;
@@ -193,6 +195,15 @@ export class DockerEngine implements ContainerEngine {
     this.#names = new GivenNames(this.#work, this.#log);
     this.#dataRoot = new DataRoot(this.#ask);
     this.foreign = new ForeignDataFinder(this.#work, options);
+    this.secondWriters = new SecondWriters({
+      ...options,
+      docker: this.#ask,
+      clock: this.#clock,
+      log: this.#log,
+      saved: options.savedWriters,
+      isLive: () => this.#live,
+      onChange: () => this.#notify(),
+    });
     this.held = new HeldStarts(this.#clock);
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
@@ -640,19 +651,8 @@ export class DockerEngine implements ContainerEngine {
     };
   }
 
-  /** Kills old containers that `docker compose up` has started on the data of their successors. An orderly stop would write more. */
-  async #stopRevived(): Promise<void> {
-    const running = await this.#work.listContainers();
-    if (!running.some((one) => placeInCompose(one).container.endsWith(takenOverSuffix))) return;
-    const stop = async ({ Id: id, Labels: labels }: Docker.ContainerInfo): Promise<void> => {
-      const { service } = labelsOf(labels);
-      const found = await this.#inspect(id);
-      for (const name of found && this.#isOurs(found) ? await this.foreign.revivedWriters(writtenBy(found), service) : []) {
-        await this.#work.getContainer(name).kill();
-        this.#log.error({ container: name, service }, 'killed a container of Docker Compose that was started on the data of a service');
-      }
-    };
-    await Promise.all(running.filter(({ Labels }) => labelsOf(Labels).service !== '').map(stop));
+  #notify(instance?: string): void {
+    for (const tell of this.#subscribers) tell(instance);
   }
 
   #follow(): DockerEvents {
@@ -667,13 +667,11 @@ export class DockerEngine implements ContainerEngine {
       onChange: (instance, id) => {
         if (id) this.#forget(id);
         else this.#forgetAll();
-        for (const tell of this.#subscribers) tell(instance);
+        this.#notify(instance);
       },
-      onRevived: () => void this.#stopRevived().catch((err: unknown) => this.#log.debug({ err }, 'could not look for second writers')),
+      onForeignStart: () => void this.secondWriters.killAll(),
       onOomKill: (id) => this.#oomKills.set(id, (this.#oomKills.get(id) ?? 0) + 1),
-      onSilence: () => {
-        for (const tell of this.#subscribers) tell();
-      },
+      onSilence: () => this.#notify(),
       onLive: (live) => {
         if (live) this.#live = true;
         else this.#stopCaching();
@@ -687,6 +685,7 @@ export class DockerEngine implements ContainerEngine {
     this.#machine = undefined;
     this.#dataRoot.forget();
     this.#live = false;
+    this.secondWriters.cancelRetry();
     this.#forgetAll();
   }
 

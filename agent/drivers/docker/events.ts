@@ -2,7 +2,6 @@
 // Guarantees: reconnects by itself and continues after the last event. After each connection it reports that everything may have changed,
 // because a broken stream looks like a quiet one. Pings detect half-open connections, and each stream is replaced after five minutes.
 import type { Readable } from 'node:stream';
-import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { NodePorts, Timer } from '#platform/ports.ts';
 import type Docker from 'dockerode';
@@ -15,8 +14,8 @@ export interface EventOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'l
   /** For pings; must have a short timeout. */
   unary: Docker;
   onChange: (instance: string | undefined, containerId: string | undefined) => void;
-  /** Called if a container that a stack has taken over may have started. */
-  onRevived: () => void;
+  /** Called if a container of another program may have started. */
+  onForeignStart: () => void;
   /** Called once for each kill for lack of memory, before `onChange`. */
   onOomKill: (containerId: string) => void;
   /** Called if the engine may have ended, or may hang. */
@@ -109,7 +108,7 @@ export class DockerEvents {
 
   /** Resolves when the stream ends. */
   async #follow(abort: AbortController): Promise<void> {
-    const { stream, clock, onLive, onChange, onRevived } = this.#options;
+    const { stream, clock, onLive, onChange, onForeignStart } = this.#options;
     const filters = { type: ['container'] };
     const query = { filters, ...(this.#since === undefined ? {} : { since: this.#since }), abortSignal: abort.signal };
     // The client accepts abortSignal, but its types lack it.
@@ -124,7 +123,7 @@ export class DockerEvents {
     this.#failures = 0;
     onLive(true);
     onChange(undefined, undefined);
-    onRevived();
+    onForeignStart();
     this.#timers.push(clock.after(replaceAfterMs, () => abort.abort()));
     this.#watchdog(abort);
     await this.#read(events);
@@ -171,8 +170,8 @@ export class DockerEvents {
     if (event.time !== undefined) this.#since = event.time;
     const action = event.Action?.split(':')[0] ?? '';
     const attributes = event.Actor?.Attributes ?? {};
-    if (action === 'start' && attributes['name']?.endsWith(takenOverSuffix)) this.#options.onRevived();
     const { cluster, node, instance } = labelsOf(attributes);
+    if (action === 'start' && cluster === '') this.#options.onForeignStart();
     if (cluster !== this.#options.clusterId || node !== this.#options.nodeId) return;
     if (action === 'oom' && event.Actor?.ID !== undefined && (event.timeNano ?? 0) > this.#oomAt) {
       this.#oomAt = event.timeNano ?? 0;

@@ -1,4 +1,4 @@
-// Which containers of other programs keep an app from starting.
+// Which containers of other programs keep an app from starting, and which of their files the agent reports.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -19,4 +19,37 @@ test('once an app has run on a directory, only its predecessor or a database the
   await assert.rejects(startBeside('media_player', [path]), /container other/);
   writeFileSync(`${path}/PG_VERSION`, '18');
   await assert.rejects(startBeside('samba', [path]), /container other/);
+});
+
+test("the files of a container are those that exist within the node's policy; if that is unknown, all within it", async (t) => {
+  const path = mkdtempSync('/tmp/photoncloud-files-');
+  const { PATH } = process.env;
+  t.after(() => {
+    process.env['PATH'] = PATH;
+    rmSync(path, { recursive: true });
+  });
+  writeFileSync(`${path}/compose.yaml`, '');
+  const labels = {
+    'container-number': '1',
+    service: 'web',
+    'project.working_dir': path,
+    'project.config_files': 'compose.yaml,gone.yaml,.,/etc/passwd',
+  };
+  const Labels = Object.fromEntries(Object.entries(labels).map(([key, value]) => [`com.docker.compose.${key}`, value]));
+  const inspected = { inspect: async () => ({ Config: {}, HostConfig: {}, NetworkSettings: {}, State: {} }) };
+  const docker = {
+    listNetworks: async () => [],
+    listContainers: async () => [{ Names: ['/web'], Labels }],
+    getContainer: () => inspected,
+    getImage: () => inspected,
+  } as unknown as Docker;
+  const filesWithin = async (ceiling?: string[]): Promise<string[] | undefined> =>
+    (await new ForeignDataFinder(docker, { clusterId: 'demo', ceiling }).containers({ directory: path, projects: [], sources: [] }))[0]
+      ?.files;
+  assert.deepEqual(await filesWithin(), [`${path}/compose.yaml`, '/etc/passwd']);
+  assert.deepEqual(await filesWithin([`read:${path}`]), [`${path}/compose.yaml`]);
+  // As the timeout ends it.
+  writeFileSync(`${path}/stat`, '#!/bin/sh\nkill $$\n', { mode: 0o755 });
+  process.env['PATH'] = path;
+  assert.deepEqual(await filesWithin([`read:${path}`]), [`${path}/compose.yaml`, `${path}/gone.yaml`, path]);
 });

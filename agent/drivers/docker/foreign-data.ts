@@ -1,6 +1,6 @@
 // Finds the data of other programs on this machine, and the containers that write to it.
 // Guarantees: changes nothing, reads no file, and reports nothing beyond the node's policy.
-import { opendir, stat } from 'node:fs/promises';
+import { opendir } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type Docker from 'dockerode';
 import { hasDatabaseFiles } from '#agent/volumes/find-copy.ts';
@@ -8,11 +8,10 @@ import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { builtInNetworks } from '#model/network/defaults.ts';
-import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { isTraefik } from '#plan/stacks/traefik.ts';
 import { type ComposeContainer, type DataQuery, type ForeignData, isSystemPath, sharingLabel } from '#plan/volumes/outside-writers.ts';
-import { isPredecessor, refuseStart } from '#plan/volumes/refuse-start.ts';
+import { refuseStart } from '#plan/volumes/refuse-start.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { labelsOf } from './container-spec.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';
@@ -100,12 +99,13 @@ export class ForeignDataFinder {
         image_id: image.Id,
         digests: image.RepoDigests ?? [],
         written: mountsOf(listed).flatMap(({ isWritable, source, use: { target } }) => (isWritable ? { source, target } : [])),
-        files: await filesOf(listed),
+        files: filesOf(listed, this.#ceiling),
         ports: [...new Set(bindings.map(({ HostPort }) => Number(HostPort)).filter((port) => port > 0))],
         ...(lost !== undefined && { lacks_network: lost }),
       });
     }
-    return found;
+    const inodes = await inodesOf(found.flatMap(({ files }) => files));
+    return found.map((one) => ({ ...one, files: one.files.filter((path) => !inodes || inodes.get(path)?.startsWith('-')) }));
   }
 
   /** Checks whether a project of Docker Compose has a volume, or a container that mounts data. Throws engine_*. */
@@ -137,16 +137,6 @@ export class ForeignDataFinder {
       const mayShare = used.has(place.source) && (await hasDatabaseFiles(place.path)) === false;
       refuseStart(service, { source: place.source, writers: writersOf(place), uses: mounts.map(({ use }) => use) }, mayShare);
     }
-  }
-
-  /** Returns the running containers that a service has taken over, and that write to one of these places. Throws engine_*. */
-  async revivedWriters(places: readonly DataPlace[], service: string): Promise<string[]> {
-    const mounts = (await this.#mounts(false)).filter(
-      ({ use }) => use.container.endsWith(takenOverSuffix) && isPredecessor(use.service, service),
-    );
-    // The `path` of a directory is valid only while its container starts.
-    const lasting = places.map(({ path, source }) => ({ source, path: source.startsWith('/') ? source : path }));
-    return [...new Set(lasting.flatMap(await findWriters(lasting, mounts)))];
   }
 
   /** Returns undefined if it is missing, a socket or a device. What can't be opened, as on a disk that is not mounted, may have data. */
@@ -191,13 +181,29 @@ export function placeInCompose({ Id: id, Labels: labels, Names: names }: Docker.
   return { container, project, service, directory: label('project.working_dir') };
 }
 
-/** Returns the files with which Docker Compose has created a container, if they exist on this machine. */
-async function filesOf({ Labels: labels }: Docker.ContainerInfo): Promise<string[]> {
+/** Returns the containers that write to one of these places of a running container. */
+export async function writersAmong(listed: readonly Docker.ContainerInfo[], places: readonly DataPlace[]): Promise<Docker.ContainerInfo[]> {
+  // The `path` of a directory is valid only while its container starts.
+  const lasting = places.map(({ path, source }) => ({ source, path: source.startsWith('/') ? source : path }));
+  const names = lasting.flatMap(await findWriters(lasting, listed.flatMap(mountsOf)));
+  return listed.filter((one) => names.includes(placeInCompose(one).container));
+}
+
+/** Returns the files with which Docker Compose has created a container, as far as the node's policy lets a grant read them. */
+function filesOf({ Labels: labels }: Docker.ContainerInfo, ceiling: Ceiling): string[] {
   const label = (name: string): string => labels?.[`${compose}.project.${name}`] ?? '';
   const named = [label('config_files'), label('environment_file')].flatMap((list) => list.split(',')).filter(Boolean);
   const paths = named.map((file) => resolve('/', label('working_dir'), file));
-  const found = await Promise.all(paths.map((path) => stat(path).catch(() => undefined)));
-  return paths.filter((_, at) => found[at]?.isFile());
+  return paths.filter((path) => beyondCeiling(ceiling ?? ['read'], [`read:${path}`]) === undefined);
+}
+
+/** Returns the mode and the inode of each path that exists; undefined if that is unknown. */
+async function inodesOf(paths: readonly string[]): Promise<Map<string | undefined, string> | undefined> {
+  if (paths.length === 0) return new Map();
+  // In a process of its own: a network file system may hang.
+  const args = ['--dereference', '--cached=always', '--printf=%n\\0%A %d:%i\\0', '--', ...new Set(paths)];
+  const parts = (await runTool('stat', args).catch(() => undefined))?.out.split('\0');
+  return parts && new Map(parts.flatMap((part, at) => (at % 2 === 1 ? [[parts[at - 1], part] as const] : [])));
 }
 
 function mountsOf(listed: Docker.ContainerInfo): ForeignMount[] {
@@ -220,16 +226,12 @@ function mountsOf(listed: Docker.ContainerInfo): ForeignMount[] {
 async function findWriters(places: readonly DataPlace[], mounts: readonly ForeignMount[]): Promise<(place: DataPlace) => string[]> {
   const written = mounts.filter(({ mayWrite }) => mayWrite);
   if (written.length === 0) return () => [];
-  const paths = new Set([...places, ...written].map(({ path }) => path));
-  // In a process of its own: the network file system of another container may hang. The names are then still compared.
-  const args = ['--dereference', '--cached=always', '--printf=%n\\0%A %d:%i\\0', '--', ...paths];
-  const { out } = await runTool('stat', args).catch(() => ({ out: '' }));
-  const parts = out.split('\0');
-  const inodes = new Map(parts.flatMap((part, at) => (at % 2 === 1 ? [[parts[at - 1], part] as const] : [])));
+  // Without inodes, the names are still compared.
+  const inodes = await inodesOf([...places, ...written].map(({ path }) => path));
   return ({ path, source }) => {
-    const inode = inodes.get(path);
+    const inode = inodes?.get(path);
     if (inode !== undefined && !/^[d-]/.test(inode)) return [];
-    const same = written.filter((one) => one.source === source || (inode !== undefined && inodes.get(one.path) === inode));
+    const same = written.filter((one) => one.source === source || (inode !== undefined && inodes?.get(one.path) === inode));
     return [...new Set(same.map(({ use }) => use.container))].sort();
   };
 }

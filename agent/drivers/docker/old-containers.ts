@@ -10,8 +10,9 @@ import type { NodePorts } from '#platform/ports.ts';
 import { dockerClient, type EngineSocket } from './client.ts';
 import { labelsOf } from './container-spec.ts';
 import { placeInCompose, restartOf } from './foreign-data.ts';
+import type { SecondWriters } from './second-writers.ts';
 
-type Options = Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId'> & EngineSocket;
+type Options = Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId'> & EngineSocket & { secondWriters?: SecondWriters };
 
 const againMs = 250;
 /** How long a container waits for the health of those that it depends on. */
@@ -33,7 +34,11 @@ export class DockerOldContainers implements OldContainers {
 
   async stop(containers: readonly OldContainer[], signal: AbortSignal): Promise<void> {
     const listed = await this.#list();
-    for (const one of containers) requireOfCompose(one, listed);
+    const replaced = containers.flatMap((one) => {
+      const { project, service } = requireOfCompose(one, listed);
+      return one.service === undefined ? [] : { project, service, successor: one.service };
+    });
+    await this.#options.secondWriters?.noteTakeover(containers, replaced);
     for (const one of containers) await this.#change(one, 'no', one.name + takenOverSuffix);
     for (const stage of stagesOf(containers).reverse())
       await Promise.all(
@@ -56,6 +61,7 @@ export class DockerOldContainers implements OldContainers {
     };
     // The controller deletes the records of instances on a lost node, which still runs them when it returns.
     while ((await this.#list()).some(isSuccessor)) await clock.sleep(againMs, signal);
+    await this.#options.secondWriters?.noteTakeover(containers, []);
     const problems = new Map<OldContainer, string>();
     const attempt = (one: OldContainer, step: () => Promise<void>): Promise<unknown> =>
       step().catch((thrown: unknown) => {
@@ -115,7 +121,9 @@ export class DockerOldContainers implements OldContainers {
   }
 }
 
-function requireOfCompose({ id, name }: OldContainer, listed: readonly Docker.ContainerInfo[]): void {
-  if (!listed.some((one) => one.Id === id && placeInCompose(one).service !== ''))
-    throw new PhotonError('not_found', `container ${name} of Docker Compose was removed or replaced`);
+/** Returns the place of a container in Docker Compose. Throws `not_found` if it has none. */
+function requireOfCompose({ id, name }: OldContainer, listed: readonly Docker.ContainerInfo[]): { project: string; service: string } {
+  const [place] = listed.filter(({ Id }) => Id === id).map(placeInCompose);
+  if (place && place.service !== '') return place;
+  throw new PhotonError('not_found', `container ${name} of Docker Compose was removed or replaced`);
 }

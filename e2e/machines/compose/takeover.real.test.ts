@@ -52,6 +52,11 @@ function oldContainers(): Promise<string> {
   return must(`docker inspect --format '${format}' $(docker-compose ps --all --quiet) | sort`);
 }
 
+async function waitForKill(name: string): Promise<void> {
+  const state = `docker inspect --format {{.State.ExitCode}}/{{.State.Running}} ${name}`;
+  await waitFor('the kill', async () => (await must(state)) === '137/false\n');
+}
+
 async function assertNoRowIsLost(): Promise<void> {
   const acknowledged = async (): Promise<string[]> => (await must('cat /srv/client/ids')).trim().split('\n');
   const { length } = await acknowledged();
@@ -135,10 +140,9 @@ test('a takeover continues without its command and after a restart of the agent,
 test('an old container that is started on the data of its successor is killed, and a pruned network is noticed before a hand-back', async () => {
   const old = 'my_shop-worker-1.taken-over';
   await must(`docker start ${old}`);
-  await waitFor(
-    'the kill',
-    async () => (await must(`docker inspect --format {{.State.ExitCode}}/{{.State.Running}} ${old}`)) === '137/false\n',
-  );
+  await waitForKill(old);
+  const problem = /second_writer_killed.*shop-worker .*my_shop-worker-1\.taken-over.*check the data/s;
+  await waitFor('the problem', async () => problem.test((await cluster.admin.ctl(['problems', '-o', 'json'])).stdout));
   await must(
     `docker network create extra; docker network connect extra ${old}; docker start ${old}; docker wait ${old}; docker network rm extra`,
   );
@@ -164,8 +168,15 @@ test('after a hand-back, the old containers run as before, with the rows and fil
   assert.equal(await must('docker ps --all --quiet --filter label=photoncloud.cluster; photoncloud-ctl grant list -o json'), '[]\n');
 });
 
-test('uninstall --purge keeps the volumes that Docker Compose has created or uses', async () => {
+test('a container that Docker Compose recreates after a takeover is killed, even after a restart of the agent', async () => {
   await exits(0, `${deploy} --take-over ${wait}`);
+  await must('systemctl restart photoncloud-agent; docker-compose up --detach --no-deps --force-recreate worker');
+  await waitForKill('$(docker-compose ps --all --quiet worker)');
+  assert.doesNotMatch(await must('docker-compose ps --all worker'), /taken-over/);
+});
+
+test('uninstall --purge names the old containers, and keeps the volumes that Docker Compose has created or uses', async () => {
+  assert.match(await exits(2, 'photoncloud-ctl uninstall --purge'), /stay stopped: db\.taken-over, my_shop-web-1\.taken-over\. /);
   const app = { image: busyboxImage, expose: [8080], volumes: ['used:/used'], deploy: { placement: { constraints: ['node.id==node-1'] } } };
   await cluster.first.write('/srv/blog/compose.yaml', JSON.stringify({ services: { app }, volumes: { used: {} } }));
   await must(

@@ -27,6 +27,8 @@ export function pathsOf(dataDir: string) {
     networks: `${dataDir}/state/networks.json`,
     addresses: `${dataDir}/state/addresses.json`,
     blockedNodes: `${dataDir}/state/blocked-nodes.json`,
+    takenOver: `${dataDir}/state/taken-over.json`,
+    secondWriters: `${dataDir}/state/second-writers.json`,
     /** What the agent last wrote to each file of `meshConfig`, as `SERVICE.json`. */
     savedMeshConfig: `${dataDir}/state/sidecars`,
     /** The peers of the WireGuard mesh, and the node's private key there. */

@@ -26,4 +26,17 @@ export const stackReasons = {
     (_about, { stack }) => `fix the cause, and run: photoncloud-ctl stack hand-back ${stack}`,
     'critical',
   ),
+  second_writer: row(
+    { containers: 'texts', services: 'texts', problem: 'text' },
+    ({ containers, problem, services }) =>
+      `the data of ${services.join(', ')} has a second writer: could not kill the container ${containers.join(', ')} of Docker Compose: ${problem}`,
+    'kill it on the node now, with docker kill. Then check the data, and restore a backup if it is damaged',
+    'critical',
+  ),
+  second_writer_killed: row(
+    { containers: 'texts', services: 'texts' },
+    ({ containers, services }) =>
+      `the data of ${services.join(', ')} had a second writer within the last day: the agent kills the container ${containers.join(', ')} of Docker Compose when it starts`,
+    'check the data, and restore a backup if it is damaged. Do not run docker compose up again, and disable any unit or cron job that does',
+  ),
 } as const;

@@ -16,6 +16,16 @@ export interface UnitLabels {
   revision: string;
 }
 
+/** A container of Docker Compose that has run on the data of the service that replaces it. */
+export interface SecondWriter {
+  container: string;
+  service: string;
+  /** When it was last seen running. */
+  seen_at: string;
+  /** Why it could not be killed; absent if it no longer runs there. */
+  problem?: string;
+}
+
 /** Why a health check in a container failed. */
 export interface CheckFailure {
   /** Absent if the check did not end by itself, or did not start. */

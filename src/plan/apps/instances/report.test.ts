@@ -445,6 +445,19 @@ test('a node reports a required driver that is disabled, and a missing token', (
   assert.deepEqual(typesOf(untrusted), ['certificate_failed invalid_config']);
 });
 
+test('a second writer is reported while it runs, and for a day after it was killed', () => {
+  const killed = { container: 'db.taken-over', service: 'shop-db', seen_at: timestamp(shortestDay) };
+  const after = (hours: number): string[] => {
+    const secondWriters = [killed, { ...killed, container: 'web-1', service: 'shop-web', problem: 'permission denied' }];
+    const snapshot = nodeState({ nowMs: shortestDay + hours * 3_600_000, secondWriters });
+    return nodeConditionsOf(snapshot, planNode(snapshot)).map(({ message, type }) => `${type}: ${message}`);
+  };
+  const [running = '', ended = ''] = after(23);
+  assert.match(running, /^second_writer: the data of shop-web has .*could not kill the container web-1 .*permission denied$/);
+  assert.match(ended, /^second_writer_killed: the data of shop-db had .*the container db.taken-over of/);
+  assert.deepEqual(after(24), [running]);
+});
+
 test('a refused certificate is reported only while its service is assigned to the node', () => {
   const refused = new Map([['mesh/web', wait('api_denied')]]);
   const typesOf = (snapshot: NodeSnapshot): string[] => nodeConditionsOf(snapshot, planNode(snapshot)).map(({ type }) => type);

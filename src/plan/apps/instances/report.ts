@@ -58,6 +58,7 @@ import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
 import { filterFailureOf, filterGate, filterProblem } from '#plan/network/firewall/updates.ts';
 import { trustedHere } from '#plan/certificates/trust-bundle.ts';
 import { divergedCopies, reportedMarks } from '#plan/volumes/marks.ts';
+import { secondWriterProblems } from '#plan/volumes/refuse-start.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
 
 /** How long an app may answer while its sidecar does not serve it before the agent reports the reason. */
@@ -305,6 +306,8 @@ export const agentConditions = [
   'disk_read_only',
   'pool_unmounted',
   'copy_diverged',
+  'second_writer',
+  'second_writer_killed',
   'caddy_off',
   'caddy_unreachable',
   'caddy_refused',
@@ -404,7 +407,7 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment))) add(unfiltered.code, unfiltered);
   const detour = localCallsProblem(snapshot);
   if (detour) add(detour.code, detour);
-  for (const reason of routingProblems(snapshot)) add(reason.code, reason);
+  for (const reason of [...routingProblems(snapshot), ...secondWriterProblems(snapshot)]) add(reason.code, reason);
   const nameless = servicesWithoutNames(snapshot);
   if (nameless.length > 0) add('names_missing', reasonOf('names_missing', { services: nameless }));
   if (!snapshot.mesh.enabled && snapshot.assignments.some((assignment) => assignment.mesh.mode === 'agent')) {

@@ -14,7 +14,7 @@ import type {
 } from '#model/core/generated.ts';
 import type { Reason } from '#model/explain/reasons.ts';
 import type { SecretId, SecretVersionId } from '#model/secrets/secrets.ts';
-import type { Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
+import type { SecondWriter, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 import type { Backoff } from '#plan/core/backoff.ts';
 import type { UnusedImage } from './images-view.ts';
 import type { PacketFilterSnapshot } from './network-view.ts';
@@ -373,6 +373,7 @@ export interface NodeSnapshot {
   /** The fuller one of the disks with Docker's volumes and images; absent if both are unknown. */
   engineDisk?: DiskSpace;
   unusableDisks?: readonly UnusableDisk[];
+  secondWriters?: readonly SecondWriter[] | undefined;
   memory: ReadonlyMap<string, InstanceMemory>;
   /** Tasks of jobs (`service/instance`) whose unit was seen. */
   begun: ReadonlySet<string>;

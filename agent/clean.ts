@@ -33,7 +33,7 @@ export async function clean(config: AgentConfig, { volumes }: { volumes: boolean
   await starter.endForgotten();
   const engines = listEngines(enginesOf(openDrivers({ config, clock, log, files, starter })));
   const results = await Promise.allSettled(engines.map((engine) => empty(engine, volumes, say)));
-  // The sidecar and Caddy.
+  // The sidecar, Caddy and keepalived.
   for (const { spec } of await starter.list()) {
     await starter.stop(spec.name, 'SIGTERM', ownStopS);
     await starter.remove(spec.name);

@@ -5,6 +5,7 @@ import { api } from './api/api.ts';
 import { chainfire } from './chainfire.ts';
 import { convergence } from './convergence.ts';
 import { failover } from './failover.ts';
+import { floatingAddress } from './floating-address.ts';
 import { idle } from './idle.ts';
 import { idleMachine, replicasOnMachine } from './idle-machine.ts';
 import { identity } from './certificates/identity.ts';
@@ -37,6 +38,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   replicas: replicasOnMachine,
   convergence: () => convergence(values.trace),
   failover,
+  'floating-address': floatingAddress,
   rolling,
   move,
   backup,

@@ -143,6 +143,7 @@ export const schema: ConfigSchema = {
         default: [':80', ':443'],
       },
     }),
+    floating: section({ command }),
     health: healthSection('127.0.0.1:9101'),
     log: logSection,
   },

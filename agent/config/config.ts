@@ -51,6 +51,8 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
     hosts_file: boolean;
   };
   caddy: { mode: 'managed' | 'external' | 'off'; command: string[]; user: string; admin: string; listen: string[] };
+  /** `command` moves the floating address to this machine. */
+  floating?: { command?: string[] };
   health: HealthSection;
   log: LogSection;
 }

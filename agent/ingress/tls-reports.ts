@@ -101,6 +101,7 @@ export class TlsReports implements Part {
   async #otherAddresses(host: string): Promise<string[] | undefined> {
     const { addresses, hosts } = this.#options;
     const found = await hosts.addresses(host);
+    if (found?.includes(this.#snapshot?.caddy.table?.floating?.address ?? '')) return undefined;
     const isHere = await Promise.all((found ?? []).filter((address) => !isLoopback(address)).map((address) => addresses.has(address)));
     return isHere.includes(true) ? undefined : found?.filter(isIp).sort().slice(0, 8);
   }

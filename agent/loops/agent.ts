@@ -179,6 +179,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.orders,
     named.reboots,
     named.localNames,
+    named.context.keepalived,
     metrics,
     // After `actions`, so that no action waits for the engines' warnings or for the disk.
     named.reports,

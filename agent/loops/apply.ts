@@ -13,6 +13,7 @@ import type { NodeAction } from '#plan/core/node/snapshot.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';
 import { fullReference } from '#plan/images/reference.ts';
 import { caddyProcess, managedCaddy } from '#agent/ingress/caddy.ts';
+import type { Keepalived } from '#agent/ingress/keepalived.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
 import { storeOf } from '#agent/core/engines.ts';
 import type { Marks } from '#agent/volumes/orders/marks.ts';
@@ -54,6 +55,7 @@ export interface ApplyContext {
   cleaner: ImageCleaner;
   disks: DiskWatch;
   hooks: Hooks;
+  keepalived: Keepalived;
   postStarts: PostStarts;
   marks: Marks;
   outputs: TaskOutputs;
@@ -74,7 +76,7 @@ const processStopS = 10;
 type SomeHandlers = Partial<Handlers<NodeAction>>;
 
 export function createHandlers(context: ApplyContext): Handlers<NodeAction> {
-  return { ...unitHandlers(context), ...networkHandlers(context), ...caddyHandlers(context) };
+  return { ...unitHandlers(context), ...networkHandlers(context), ...ingressHandlers(context) };
 }
 
 /** Returns the digest of the image. */
@@ -184,7 +186,7 @@ function unitHandlers(context: ApplyContext) {
   } satisfies SomeHandlers;
 }
 
-function caddyHandlers({ config, interfaces, paths, secretCache }: ApplyContext) {
+function ingressHandlers({ config, interfaces, keepalived, paths, secretCache }: ApplyContext) {
   return {
     fetch_route_secret: async ({ id, rootsPem, secret }) => {
       const value = await signerOf(interfaces).routeSecret(secret);
@@ -205,6 +207,9 @@ function caddyHandlers({ config, interfaces, paths, secretCache }: ApplyContext)
       await caddyOf(interfaces).put(path, value);
     },
     remove_routes: () => caddyOf(interfaces).remove(caddyServerPath),
+    start_keepalived: (action) => keepalived.run(action.config, action.checksAddress),
+    reload_keepalived: (action) => keepalived.reload(action.config),
+    stop_keepalived: ({ isForShutdown = false }) => keepalived.stop(isForShutdown),
   } satisfies SomeHandlers;
 }
 

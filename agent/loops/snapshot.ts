@@ -29,10 +29,12 @@ import {
   type ProbeState,
   type ProcessView,
 } from '#plan/core/node/snapshot.ts';
+import { identityProblem } from '#plan/certificates/node-certificate.ts';
 import { unrecordedView } from '#plan/certificates/replace-revoked.ts';
 import { supersededView } from '#plan/certificates/trust-bundle.ts';
 import type { ApplyContext } from './apply.ts';
 import { caddyFiles, caddyProcess } from '#agent/ingress/caddy.ts';
+import { keepalivedProcess } from '#agent/ingress/keepalived.ts';
 import type { ListeningPorts } from '#agent/apps/health/listening-ports.ts';
 import type { StoreReading } from '#agent/core/part.ts';
 import type { CertificateCheck } from '#agent/certificates/node-certificate.ts';
@@ -64,7 +66,7 @@ export class SnapshotMaker {
   readonly #observer: Observer;
   readonly #revocations: Revocations;
   #memory = new Map<string, InstanceMemory>();
-  /** Exits of the sidecars and Caddy, each counted once. */
+  /** Exits of the sidecars, Caddy and keepalived, each counted once. */
   readonly #ended = new Map<string, Backoff & { seen: string }>();
   #meshPendingSinceMs: number | undefined;
   /** Ports of sidecars that other processes use. */
@@ -153,7 +155,7 @@ export class SnapshotMaker {
       probes,
     );
     this.#memory = remember(base, work, probes, () => interfaces.random.next());
-    return { ...base, memory: this.#memory, portsInUse: await this.#portsInUse(base) };
+    return { ...base, ...(await this.#keepalived(base, machine, full)), memory: this.#memory, portsInUse: await this.#portsInUse(base) };
   }
 
   /** Returns a function that adds to a certificate whether it is revoked, or its CA superseded. */
@@ -322,6 +324,15 @@ export class SnapshotMaker {
     const behind = caddy.running.known && caddy.table !== undefined && appliedRevision({ caddy, mesh }) === undefined;
     this.#caddyBehindSinceMs = behind ? (this.#caddyBehindSinceMs ?? interfaces.clock.monotonic()) : undefined;
     return { ...caddy, ...(this.#caddyBehindSinceMs !== undefined && { behindSinceMs: this.#caddyBehindSinceMs }) };
+  }
+
+  async #keepalived({ caddy, identity, nodeId }: NodeSnapshot, { processes }: Machine, full: boolean): Promise<Pick<NodeSnapshot, 'keepalived'>> {
+    const found = processes.known ? processes.value.find(({ name }) => name === keepalivedProcess) : undefined;
+    const hasIdentity = !identity || !identityProblem(nodeId, identity);
+    const view = await this.#context.keepalived.observe({ floating: caddy.table?.floating, process: found, hasIdentity, full });
+    if (!view) return {};
+    const process: Observed<ProcessView> = processes.known ? { known: true, value: this.#namedProcess(processes.value, keepalivedProcess) } : processes;
+    return { keepalived: { ...view, process } };
   }
 
   #namedProcess(all: readonly ObservedProcess[], name: string): ProcessView {

@@ -14,6 +14,7 @@ import { Revocations } from '#agent/certificates/revocations.ts';
 import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
 import { ImageCleaner } from '#agent/images/image-cleaner.ts';
 import type { LoopInterfaces } from './interfaces.ts';
+import { Keepalived } from '#agent/ingress/keepalived.ts';
 import { LocalNames } from '#agent/ingress/local-names/local-names.ts';
 import { Reboots } from '#agent/reboots/reboots.ts';
 import type { AgentMetrics } from '#agent/core/metrics.ts';
@@ -182,6 +183,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     identity: new NodeIdentity({ config, files, clock, log, bundle }),
     mesh: new MeshStore({ files: interfaces.sidecarUser?.shared(files) ?? files, stateFiles: files, paths, bundle, clock, clusterId }),
     hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
+    keepalived: new Keepalived({ ...common, config, onChange: () => mark('keepalived') }),
     postStarts: new PostStarts({ ...common, path: paths.postStarts, onChange: mark }),
     outputs: new TaskOutputs({ ...common, onKept: mark }),
     cleaner: new ImageCleaner({ interfaces, settings: config.images, path: paths.images, onFound: () => mark('images') }),

@@ -76,6 +76,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const listener: Listener = await openListener({
     ...options,
     names,
+    floating: known.floating,
     requestTimeoutMs: options.requestTimeoutMs ?? 10_000,
     onRequest: async (request, response) => people.handle(request, response),
     nodeOf: (socket) => machines.callers.nodeOf(socket),
@@ -90,7 +91,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const presence = announce({
     ...options,
     ofOurStore: () => (isOlderFormat(refusal) ? undefined : known.ofOurStore()),
-    api: () => advertised(options.listen, names, listener.address.port),
+    api: () => advertised(options.listen, names, listener.address.port, known.floating.current()),
     nodeAddresses: () => known.nodeAddresses(),
     caIds: () => authorities.caIds(),
     masterKeyIds: () => keyring.reported(),

@@ -9,6 +9,7 @@ import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { ClusterMeta, Controller, MasterKeys, Node, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { floatingAddressOf } from '#model/ingress/floating-address.ts';
 import { sourceAddressesOf } from '#plan/install/ufw.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { openMirror } from '#store/mirror.ts';
@@ -62,6 +63,11 @@ export function openClusterCache(options: ClusterCacheOptions) {
   mirror.onChange((change) => retryOnce('record', () => takeAll(change)));
   return {
     environment: () => meta?.environment,
+    floating: {
+      current: () => floatingAddressOf(meta),
+      onChange: (handler: () => void): void =>
+        void mirror.onChange(({ changes }) => (changes.some(({ key }) => key === metaKey) ? handler() : undefined)),
+    },
     /** Returns a guard that holds only in a store of this cluster; undefined if the store's cluster is another one or unknown. */
     ofOurStore: (): Guard | undefined => {
       const kv = mirror.get(metaKey);

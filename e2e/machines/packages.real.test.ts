@@ -8,8 +8,8 @@ import { findImage, systemNames } from './systems.ts';
 
 /** The programs that the agent and photoncloud-ctl run on a node, without those of systemd and of optional features. */
 const programs =
-  `caddy chmod chown conntrack cp docker dockerd env find flock getent gzip install ionice ip iptables mkfifo mount nft nsenter perl ping
-  rclone restic rm rsync script setpriv setsid sh ss stty sync tar umount unshare`.split(/\s+/);
+  `bash caddy chmod chown conntrack cp docker dockerd env find flock getent gzip install ionice ip iptables keepalived mkfifo mount nft
+  nsenter perl ping rclone restic rm rsync script setpriv setsid sh ss stty sync tar timeout umount unshare`.split(/\s+/);
 
 /** In the image, apt sees a machine without any package, and only simulates. */
 const enter = `mount --bind -o ro "$0" "$0"; mount -t tmpfs tmpfs "$0/tmp"; mount --rbind /dev "$0/dev"; cd "$0/tmp"

@@ -7,6 +7,7 @@ import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError } from '#model/core/errors.ts';
+import { sameJson } from '#model/core/json.ts';
 import { unitPrograms } from '#model/install/installation.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -29,6 +30,7 @@ export class Ufw implements Part {
   #mirror: Mirror | undefined;
   #isTrusted = false;
   #range: string | undefined;
+  #vrrpPeers: readonly string[] | undefined;
   #isClosed = false;
   /** The facts and the files at the start of the last update, and when to repeat it if it has failed. */
   #last: { input: string; retryAtMs: number } | undefined;
@@ -47,9 +49,10 @@ export class Ufw implements Part {
   follow({ reading }: PassResult): void {
     const { docker, node } = this.#options.config;
     this.#isTrusted = reading.trustLevel === 'trusted';
-    const before = this.#range;
+    const before = [this.#range, this.#vrrpPeers];
+    this.#vrrpPeers = reading.desired.table?.floating?.peers;
     this.#range = ownRangeOf(reading.desired.ranges, node.node_id, docker.network_pool);
-    if (this.#range !== before) void this.#turn();
+    if (!sameJson([this.#range, this.#vrrpPeers], before)) void this.#turn();
   }
 
   conditions(): ConditionView[] {
@@ -128,6 +131,7 @@ export class Ufw implements Part {
       hasStore: (['photoncloud-chainfire', 'photoncloud-etcd'] as const).some((program) => existsSync(unitPrograms[program].settings)),
       isTrusted: this.#isTrusted,
       range: this.#range,
+      vrrpPeers: this.#vrrpPeers,
     };
   }
 }

@@ -8,7 +8,7 @@ import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { parseListen } from '#platform/net/health-server.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
 import type { BasePorts, Timer } from '#platform/ports.ts';
-import { isLoopback, isUnspecified } from '#model/core/address.ts';
+import { addressKindOf, isLoopback, isUnspecified } from '#model/core/address.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type Authority, issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
@@ -17,12 +17,16 @@ import { renewalAt } from '#plan/certificates/lifetime.ts';
 /** Open connections of callers that have not proved to be nodes, and of nodes. */
 const most = 2048;
 const renewalRetryMs = 60_000;
+/** Node.js cannot listen at an address before the machine has it. */
+const floatingRetryMs = 250;
 
 export interface ListenerOptions extends BasePorts {
   /** `host:port`; port 0 lets the kernel choose. */
   listen: string;
   /** DNS names and addresses besides the listen address. */
   names: readonly string[];
+  /** The cluster's floating address. */
+  floating: { current(): string | undefined; onChange(handler: () => void): void };
   authorities: CaDirectory;
   /** From the first byte of a request to its last. */
   requestTimeoutMs: number;
@@ -45,6 +49,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const next = 'Free the port, or configure another address for the API';
   const listener = await openHttpsListener({ listen, context, timeoutMs, most, offersHttp2: true, onRequest, clientOf, onDropped, next });
   const renewal = renewCredentials(options, listener, renewAt);
+  const floating = followFloatingAddress(options, listener, renewal.renew);
   const { host: address, port } = listener.address;
   log.info({ address, port }, 'serving the API');
   return {
@@ -52,22 +57,51 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     know: (socket, client) => listener.know(socket, client),
     close: () => {
       renewal.cancel();
+      floating.cancel();
       return listener.close(5000);
     },
   };
 }
 
-/** Returns the URLs of a listener for others: from the configured names, or else this machine's addresses. */
-export function advertised(listen: string, names: readonly string[], port: number): string[] {
+/** Keeps the floating address in the certificate, and listens there once this machine has held it. That socket outlives a move. */
+function followFloatingAddress({ clock, floating }: ListenerOptions, listener: HttpsListener, renew: () => void): { cancel(): void } {
+  let current: { address: string | undefined; stop?: () => void } | undefined = { address: undefined };
+  const listen = async (own: NonNullable<typeof current>, address: string): Promise<void> => {
+    const stop = await listener.listenAlso(address).catch(() => undefined);
+    if (own !== current) return stop?.();
+    const retry = stop ? undefined : clock.after(floatingRetryMs, () => void listen(own, address));
+    own.stop = stop ?? (() => retry?.cancel());
+  };
+  const follow = (): void => {
+    const address = floating.current();
+    if (!current || address === current.address) return;
+    current.stop?.();
+    current = { address };
+    renew();
+    // A listener for all addresses has it too, and one on loopback is not for other machines.
+    if (address !== undefined && isIP(address) !== 0 && addressKindOf(listener.address.host) === 'unicast') void listen(current, address);
+  };
+  floating.onChange(follow);
+  follow();
+  return {
+    cancel: () => {
+      current?.stop?.();
+      current = undefined;
+    },
+  };
+}
+
+/** Returns the URLs of a listener for others: from the configured names, or else the addresses that stay with this machine. */
+export function advertised(listen: string, names: readonly string[], port: number, floating?: string): string[] {
   const { host } = parseListen(listen);
-  const own = isUnspecified(host) ? addressesOf().filter((address) => !isLoopback(address)) : [host];
+  const own = isUnspecified(host) ? addressesOf().filter((address) => !isLoopback(address) && address !== floating) : [host];
   const hosts = names.length > 0 ? names : own.length > 0 ? own : ['127.0.0.1'];
   return [...new Set(hosts)].map((name) => `https://${isIP(name) === 6 ? `[${name}]` : name}:${port}`);
 }
 
-function credentialsOf({ authorities, clock, listen, names, random }: ListenerOptions): { context: SecureContextOptions; renewAt: number } {
+function credentialsOf({ authorities, clock, floating, listen, names, random }: ListenerOptions): { context: SecureContextOptions; renewAt: number } {
   const { privateKey, privateKeyPem } = generateKey();
-  const all = [...new Set([...ownNames(parseListen(listen).host), ...names])];
+  const all = [...new Set([...ownNames(parseListen(listen).host), ...names, floating.current() ?? []].flat())];
   const issuer = issuerOf(authorities);
   const issued = issueServerCertificate(issuer, {
     dns: all.filter((name) => isIP(name) === 0),
@@ -107,7 +141,7 @@ export function addressesOf(): string[] {
 }
 
 /** Replaces the certificate in time, and after each change of the authorities. */
-function renewCredentials(options: ListenerOptions, listener: HttpsListener, firstAt: number): { cancel(): void } {
+function renewCredentials(options: ListenerOptions, listener: HttpsListener, firstAt: number): { renew: () => void; cancel(): void } {
   const { authorities, clock, log } = options;
   let timer: Timer | undefined;
   const arm = (at: number): void => {
@@ -127,6 +161,7 @@ function renewCredentials(options: ListenerOptions, listener: HttpsListener, fir
   arm(firstAt);
   const watch = authorities.onChange(renew);
   return {
+    renew,
     cancel: () => {
       watch.cancel();
       timer?.cancel();

@@ -6,6 +6,7 @@ import { formatVersion, oldestFormat } from '#model/store/format.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { ClusterStatus } from '#plan/explain/status/status.ts';
+import { describeFloating } from '#plan/ingress/floating-address.ts';
 import { version } from '#platform/version.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -58,6 +59,7 @@ async function printStatus(context: Context, status: ClusterStatus): Promise<voi
   };
   out(`cluster    ${clusterId}${meta === 'valid' ? ` (${environment})` : paint(troubles[meta], 'bad', colour)}\n`);
   out(`leader     ${leader === null ? paint('none: no controller leads', 'bad', colour) : visible(leader)}\n`);
+  if (status.floating) out(`address    ${describeFloating(status.floating)}\n`);
   out(`nodes      ${counts.nodes_active} active of ${counts.nodes}, ${count(counts.agents_alive, 'agent')} alive\n`);
   out(`instances  ${counts.instances_ready} ready of ${counts.instances}, ${count(counts.services, 'service')}\n`);
   out(`version    ${versionsText(status)}\n`);

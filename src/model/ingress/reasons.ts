@@ -174,6 +174,52 @@ export const ingressReasons = {
     ({ host, problem }) => `could not announce ${host}: ${problem}`,
     'fix that, or use a name of your DNS server; the node retries by itself',
   ),
+  // The floating address.
+  floating_unheld: row(
+    { address: 'text' },
+    ({ address }) => `no node reports that it holds the floating address ${address}`,
+    'wait some seconds; if it stays, check that an ingress node runs, and run photoncloud-ctl why node/NODE for it',
+    'critical',
+  ),
+  floating_outside: row(
+    { address: 'text' },
+    ({ address }) => `no node can hold the floating address ${address}: it is in no subnet of an ingress node`,
+    `choose a free address of their subnet: ${editCommand('cluster')}. Without a shared LAN, set floating.command in the configuration of their agents`,
+    'critical',
+  ),
+  floating_split: row(
+    { address: 'text', nodes: 'texts' },
+    ({ address, nodes }) => `${nodes.join(' and ')} each hold the floating address ${address}, so clients lose connections`,
+    'let the firewalls between these nodes pass VRRP, which is IP protocol 112',
+    'critical',
+  ),
+  floating_unreachable: row(
+    { address: 'text', problem: 'text' },
+    ({ address, problem }) => `could not reach Caddy at the floating address ${address}: ${problem}`,
+    "check that the network leads this address to its holder. A provider's network may need floating.command: docs/floating-address.md",
+    'critical',
+  ),
+  floating_waiting: row(
+    { address: 'text', node: 'text' },
+    ({ address, node }) => `node ${node} cannot take the floating address ${address} now`,
+    ({ node }) => `wait some seconds; if it stays, check that its Caddy answers, and read keepalived's log: ${nodeLogsCommand({ node })}`,
+  ),
+  floating_in_use: row(
+    { address: 'text' },
+    ({ address }) => `this node does not take the floating address ${address}: it is in use on its network`,
+    `choose a free address outside the range of DHCP: ${editCommand('cluster')}`,
+  ),
+  floating_failed: row(
+    { address: 'text', problem: 'text' },
+    ({ address, problem }) => `this node cannot hold the floating address ${address}: ${problem}`,
+    (about) => `fix that; the node retries by itself. It needs the package keepalived, whose log is in: ${nodeLogsCommand(about)}`,
+  ),
+  floating_command_failed: row(
+    { address: 'text', output: 'text' },
+    ({ address, output }) => `floating.command could not move ${address} to this node: ${output}`,
+    'fix the command, then restart the agent',
+  ),
+  floating_not_moved: fact({}, () => 'waiting for another node to hold the floating address'),
   // Events.
   caddy_started: fact({}, () => 'Caddy started'),
   caddy_restarted: fact({}, () => 'Caddy had exited and was restarted'),
@@ -185,4 +231,7 @@ export const ingressReasons = {
     ({ revision, routes }) => `table ${revision} has ${routes} ${routes === 1 ? 'route' : 'routes'}`,
   ),
   routes_withdrawn: fact({}, () => 'it serves no routes any more'),
+  keepalived_started: fact({}, () => 'keepalived started'),
+  keepalived_stopped: fact({}, () => 'keepalived stopped'),
+  floating_taken: fact({ address: 'text' }, ({ address }) => `it holds the floating address ${address}`),
 } as const;

@@ -41,8 +41,8 @@ export function routeText({ host, listen, path = '/', protocol = 'tcp' }: Route)
 
 export const ingressRole = 'ingress';
 
-/** Returns the addresses at which Caddy listens. Without a route it leaves its ports to apps. */
+/** Returns the addresses at which Caddy listens. With nothing to serve, it leaves its ports to apps. */
 export function caddyAddressesOf(table: IngressTable, { listen }: { listen: readonly string[] }): string[] {
-  if (table.routes.length === 0 && !table.dashboard) return [];
+  if (table.routes.length === 0 && !table.dashboard && !table.floating) return [];
   return table.listen.length > 0 ? table.listen : [...listen];
 }

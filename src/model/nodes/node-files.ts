@@ -57,6 +57,7 @@ export function pathsOf(dataDir: string) {
     /** Outside of Caddy's directory, in which its user could place a link. */
     acmeRoots: `${dataDir}/acme-roots.pem`,
     caddySocket: `${dataDir}/caddy/admin.sock`,
+    keepalived: `${dataDir}/keepalived`,
   };
 }
 export type AgentPaths = ReturnType<typeof pathsOf>;

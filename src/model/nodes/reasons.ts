@@ -23,6 +23,7 @@ const addressRefusals = {
   container_range: 'it is in a network of containers',
   assigned: 'in a WireGuard mesh, the controller assigns all addresses',
   other_node: 'another node has it',
+  floating: 'it is the floating address',
   server: 'a controller or the store has it',
   no_api: 'its agent serves no API, at which the controller could verify it',
   not_there: "its agent's API does not answer there",

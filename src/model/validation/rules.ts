@@ -31,6 +31,7 @@ import {
   peopleCaller,
   reservedService,
 } from '#model/network/rules.ts';
+import { checkFloatingAddress } from '#model/ingress/floating-address.ts';
 import { checkNode } from '#model/nodes/rules.ts';
 import { checkConstraints, checkGlobal } from '#model/placement/rules.ts';
 import { checkStack } from '#model/stacks/rules.ts';
@@ -51,6 +52,7 @@ export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
   else if (kind === 'cluster') checkCluster(record as ClusterMeta, refuse);
   else if (kind === 'container-range') checkContainerRange(record as ContainerRange, refuse);
   else if (kind === 'policy') checkPolicy(record as MTLSPolicy, refuse);
+  if (kind === 'cluster') checkFloatingAddress(record as ClusterMeta, refuse);
   if (kind === 'service' || kind === 'cluster') checkBackup(record as Service | ClusterMeta, refuse);
   return problems;
 }

@@ -27,6 +27,7 @@ export function drainProgress(tables: ClusterTables, nodeId: string, nodeKey: st
   const share = moves.length > 0 && { share: copiedShare(moves) };
   if (left.length > 0) return { state: 'waiting', text: `${leftText(tables, left)}${lost}`, ...share };
   if (moves[0]) return { state: 'waiting', text: `no instance left; ${moves[0].message}`, ...share };
+  if (condition.reason === 'floating_not_moved') return { state: 'waiting', text: `no instance left; ${condition.message}` };
   if (condition.reason !== 'done') return { state: 'waiting', text: 'no instance left; waiting for the controller to confirm' };
   return { state: 'done', text: `drained: ${emptyText(tables, nodeId)}` };
 }

@@ -25,7 +25,7 @@ function read(changed: Record<string, string | undefined> = {}, isIngress = fals
 test('a machine lacks Caddy only as an ingress node, and its texts cannot change the terminal', () => {
   assert.deepEqual(read().missing, ['nftables', 'docker.io']);
   const { arch, missing, system } = read({ nft: 'yes', dockerd: 'yes', system: 'a\u001b[2Jb' }, true);
-  assert.deepEqual([arch, missing, system], ['arm64', ['caddy'], 'a[2Jb']);
+  assert.deepEqual([arch, missing, system], ['arm64', ['caddy', 'keepalived'], 'a[2Jb']);
 });
 
 test('a machine with Podman gets no Docker', () => {

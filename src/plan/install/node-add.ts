@@ -8,8 +8,9 @@ import { nodeIdOf } from '#plan/nodes/join-admission.ts';
 
 /** The Debian packages that a node needs, by a command of each. */
 const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };
-/** A node runs without them, and may become a controller later. */
-const forBackups = ['restic', 'rclone', 'sqlite3'];
+const forBackups = 'backups need';
+/** A node runs without them. It may become a controller later, and its cluster may get a floating address. */
+const optionalPackages = { restic: forBackups, rclone: forBackups, sqlite3: forBackups, keepalived: 'a floating address needs' };
 const largestSkewS = 30;
 
 /** Prints what `readRemote` reads. Changes nothing. If apt has lists, and those lack rclone, as on Debian testing, it is not missing. */
@@ -17,7 +18,7 @@ export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)";
   echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
   [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes; [ ! -e ${dockerSnapUnit} ] || echo snap=yes
   [ ! -e ${defaultConfigFile} ] || { sed -n 's/^node_id *= *"\\([^"]*\\)".*/node=\\1/p' ${defaultConfigFile}; echo "release=$(basename "$(readlink ${installPaths.current})")"; }
-  for tool in apt-get podman ${[...Object.keys(packageOf), ...forBackups].join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done
+  for tool in apt-get podman ${Object.keys({ ...packageOf, ...optionalPackages }).join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done
   command -v rclone >/dev/null || ! apt-cache madison restic 2>/dev/null | grep -q . || apt-cache madison rclone | grep -q . || echo rclone=unpackaged`;
 
 export interface RemoteMachine {
@@ -49,14 +50,14 @@ export function readRemote(
   if (!(Math.abs(skewS) <= largestSkewS))
     throw unsupported(`its clock differs from this one by ${skewS} s`, 'Run on both machines: timedatectl set-ntp true');
   // Beside a snap, the package of Docker would take its socket. `machine prepare` says what to do.
-  const isNeeded: Record<string, boolean> = { caddy: isIngress, wg: isInMesh, dockerd: !said.has('podman') && !said.has('snap') };
+  const isNeeded: Record<string, boolean> = { caddy: isIngress, keepalived: isIngress, wg: isInMesh, dockerd: !said.has('podman') && !said.has('snap') };
   const missing = Object.entries(packageOf).flatMap(([tool, name]) => (said.has(tool) || isNeeded[tool] === false ? [] : [name]));
   if (missing.length > 0 && !said.has('apt-get'))
     throw unsupported(
       `it has no apt, and lacks ${missing.join(', ')}`,
       'Install them with its package manager, then run the command again',
     );
-  if (said.has('apt-get')) missing.push(...forBackups.filter((name) => !said.has(name)));
+  if (said.has('apt-get')) missing.push(...Object.keys(optionalPackages).filter((name) => !said.has(name) && isNeeded[name] !== false));
   const installed = said.has('node') && { installed: { nodeId: text('node'), releaseId: text('release') } };
   return {
     system: text('system'),
@@ -105,12 +106,14 @@ export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
   const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300';
   const install = `${apt} install --no-install-recommends --no-remove`;
   // Debian testing has no rclone. A backup names the program that it lacks.
-  const { needed = [], optional = [] } = Object.groupBy(missing, (name) => (forBackups.includes(name) ? 'optional' : 'needed'));
+  const optional = Object.entries(optionalPackages).filter(([name]) => missing.includes(name));
+  const attempts = optional.map(
+    ([name, use]) => `said=$(${install} ${name} 2>&1) || echo "WARN could not install ${name}, which ${use}: $(echo "$said" | tail -n 1)"`,
+  );
+  const needed = missing.filter((name) => !(name in optionalPackages));
   // One unreachable source fails the update, such as Proxmox's without a subscription.
   return `set -e; ${isProxmox && missing.includes('docker.io') ? keepRules : 'true'}; ${apt} update >/dev/null 2>&1 || true
-    for name in ${optional.join(' ')}; do
-      said=$(${install} $name 2>&1) || echo "WARN could not install $name, which backups need: $(echo "$said" | tail -n 1)"
-    done
+    ${attempts.join('\n')}
     ${install} ${[...needed, ...(missing.includes('docker.io') ? besideDocker : [])].join(' ')} >/dev/null`;
 }
 

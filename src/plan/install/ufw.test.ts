@@ -65,3 +65,11 @@ test("the node's containers are admitted, and the port of a mesh that is turned 
     'allow 51830/udp',
   ]);
 });
+
+test('only the peers of the floating address may send VRRP', () => {
+  const previous = own('allow from 10.0.0.9 proto vrrp');
+  assert.deepEqual(plan({ vrrpPeers: ['10.0.0.2'] }, ...current, previous), [
+    'allow from 10.0.0.2 proto vrrp',
+    'delete allow from 10.0.0.9 proto vrrp',
+  ]);
+});

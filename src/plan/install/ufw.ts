@@ -33,6 +33,8 @@ export interface UfwFacts {
   isTrusted: boolean;
   /** The range of this node's containers, which call the sidecar. */
   range?: string | undefined;
+  /** The nodes with which this one shares the floating address. */
+  vrrpPeers?: readonly string[] | undefined;
 }
 
 /** Returns the arguments of each call of `ufw`, in order. `added`: the output of `ufw show added`. */
@@ -52,11 +54,11 @@ export function planUfw(facts: UfwFacts, added: string): string[][] {
 function namesClosedPort(rule: string): boolean {
   const { from, to } = portRangeOf({});
   const closed = [installPorts.store, installPorts.storePeers, installPorts.agent, `${from}:${to}`];
-  return rule.includes(' to any port ') || closed.some((port) => rule === `allow ${port}/tcp`);
+  return rule.includes(' to any port ') || rule.endsWith(' proto vrrp') || closed.some((port) => rule === `allow ${port}/tcp`);
 }
 
 /** Returns the desired rules as `ufw show added` prints them. Those for controllers come first: each rule takes ufw a moment. */
-function desiredRules({ apiPort, controllers, hasStore, meta, node, range }: UfwFacts): string[] {
+function desiredRules({ apiPort, controllers, hasStore, meta, node, range, vrrpPeers = [] }: UfwFacts): string[] {
   const { from, to } = portRangeOf(node);
   const ports = [...(hasStore ? [installPorts.store] : []), ...(apiPort ? [apiPort] : []), from === to ? from : `${from}:${to}`];
   const rule = (source: string, open: readonly (number | string)[]): string =>
@@ -72,6 +74,7 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node, range }: Ufw
   return [
     ...new Set([
       ...nodes.map((source) => rule(source, hasStore ? [...ports, installPorts.storePeers] : ports)),
+      ...vrrpPeers.map((source) => `allow from ${source} proto vrrp`),
       ...networks.map((source) => rule(source, ports)),
       // Only from bridges: a network of the machine may have the same addresses.
       ...(range === undefined ? [] : [`allow in on br-+ from ${range}`]),

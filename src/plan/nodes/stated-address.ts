@@ -61,6 +61,7 @@ function whyAddressIsRefused(
 ): AddressRefusal | undefined {
   if (tables.meta?.record.network === 'wireguard') return 'assigned';
   if (addressKindOf(address) !== 'unicast') return 'not_unicast';
+  if (address === tables.meta?.record.floating_address) return 'floating';
   if (isInServiceRange(serviceRangeOf(tables.meta?.record), address)) return 'service_range';
   const verified = [...tables.nodes.values()].filter(({ record }) => record.joined_from === undefined);
   const ofNodes = verified.flatMap(({ record }) => normalizedIp(record.ip) ?? []);

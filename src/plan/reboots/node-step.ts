@@ -6,6 +6,8 @@ import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import type { Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { adviceOn } from '#model/explain/advice.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { awaitsFloatingAddress } from '#plan/ingress/floating-address.ts';
 import { whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { faultsOf } from '#plan/nodes/unfit.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -71,6 +73,7 @@ function whileDraining(tables: ClusterTables, node: Node, { down: accepted, node
   const [first] = leaving;
   if (first)
     return waiting(`draining, ${count(leaving.length, 'instance')} left: ${first.instance}: ${whyStillOnNode(tables, first).message}`);
+  if (awaitsFloatingAddress(tables, node)) return waiting(explain('floating_not_moved').message);
   const down = downWithout(tables, staying).filter((service) => !accepted.includes(service));
   if (down.length === 0) return { ...waiting('rebooting'), act: { order: true } };
   const advice = 'make room on another node, or run the command again and accept that';

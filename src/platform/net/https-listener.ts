@@ -5,7 +5,7 @@
 import { constants } from 'node:crypto';
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
-import { type AddressInfo, Socket } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer, type ListenOptions, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import PQueue from 'p-queue';
@@ -44,6 +44,8 @@ export interface HttpsListener {
   address: { host: string; port: number };
   /** The connection belongs to a known client from now on. */
   know(socket: Socket, client: string): void;
+  /** Also listens at the same port of this address, until the result is called. Rejects with `port_taken`, also if the machine lacks it. */
+  listenAlso(host: string): Promise<() => void>;
   /** For new connections. */
   renew(context: SecureContextOptions): void;
   /** Stops accepting, closes idle connections, and the rest after `graceMs`. */
@@ -103,11 +105,23 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
   // The kernel resets connections beyond its queue, and all clients may connect at once after an outage.
   await startListening(server, { ...parseListen(listen), backlog: most }, { where: listen, next });
   const { address, port } = server.address() as AddressInfo;
+  const others = new Set<Promise<void>>();
   return {
     address: { host: address, port },
     know,
+    listenAlso: (host) => listenAlso(server, { host, port, backlog: most }, others),
     renew: (context) => server.setSecureContext(hardened(context)),
-    close: (graceMs) => close(server, sessions, graceMs, closeUpgraded),
+    close: (graceMs) => close(server, sessions, graceMs, closeUpgraded, others),
+  };
+}
+
+/** Passes the connections of another address to the server. `closing` has a promise for each such listener until its last one has closed. */
+async function listenAlso(server: Server, at: ListenOptions, closing: Set<Promise<void>>): Promise<() => void> {
+  const other = createTcpServer({ pauseOnConnect: true, noDelay: true }, (socket) => server.emit('connection', socket));
+  await startListening(other, at, {});
+  return () => {
+    const closed: Promise<void> = new Promise<void>((resolve) => other.close(() => resolve())).then(() => void closing.delete(closed));
+    closing.add(closed);
   };
 }
 
@@ -220,7 +234,7 @@ export function remoteOf(socket: Duplex): string {
   return (socket instanceof Socket && socket.remoteAddress) || 'unknown';
 }
 
-async function close(server: Server, sessions: Http2Sessions, graceMs: number, closeUpgraded: () => void): Promise<void> {
+async function close(server: Server, sessions: Http2Sessions, graceMs: number, closeUpgraded: () => void, others: Iterable<Promise<void>>): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
   server.closeIdleConnections();
   sessions.close();
@@ -229,6 +243,6 @@ async function close(server: Server, sessions: Http2Sessions, graceMs: number, c
     sessions.destroy();
     closeUpgraded();
   }, graceMs);
-  await closed;
+  await Promise.all([closed, ...others]);
   clearTimeout(forced);
 }

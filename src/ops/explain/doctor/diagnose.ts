@@ -15,7 +15,7 @@ import { readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { listKind, readOne } from '#ops/store/read.ts';
 import { inspectStore } from '#ops/store/inspect.ts';
-import { type FetchRoute, fetchRoutes } from './routes.ts';
+import { askFloatingAddress, type FetchRoute, fetchRoutes } from './routes.ts';
 import { known } from '#ops/store/known.ts';
 import { readSystems, tryPairs } from './nodes.ts';
 import { recordsIn, keyIdsOf, recordIn } from '#plan/core/entries.ts';
@@ -53,7 +53,10 @@ export async function diagnoseCluster(
   for (const node of named ?? []) await readValid(context, 'node', [node]);
   const { isOwn, ...machine } = context.local ?? noMachine;
   const store = await gatherStore(context, isKnown(machine.agent) ? machine.agent.value.nodeId : undefined);
-  const ingress = requested.includes('ingress') && { ingress: await gatherIngress(context, store.nodes, context.fetchRoute) };
+  const ingress = requested.includes('ingress') && {
+    ingress: await gatherIngress(context, store.nodes, context.fetchRoute),
+    floatingAnswer: context.fetchRoute && (await askFloatingAddress(store, context.fetchRoute)),
+  };
   const pairs = requested.includes('network') && { pairs: await askAgents(context, store.nodes, named, tryPairs) };
   const systems = requested.includes('os') && { systems: await askAgents(context, store.nodes, named, readSystems) };
   const facts = { nowMs: context.clock.now(), ...machine, ...ingress, ...pairs, ...systems, store: { ...store, isOwn } };

@@ -1,6 +1,7 @@
 // Fetches each route through each ingress node.
 import PQueue from 'p-queue';
 import { PhotonError } from '#model/core/errors.ts';
+import { floatingAddressOf } from '#model/ingress/floating-address.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
 import type { IngressTable, Node } from '#model/core/generated.ts';
 import {
@@ -12,6 +13,8 @@ import {
   sampleHostOf,
   unroutedHost,
 } from '#plan/explain/doctor/ingress.ts';
+import type { StoreFacts } from '#plan/explain/doctor/facts.ts';
+import { isKnown } from '#plan/core/finding.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readRecord } from '#ops/store/read.ts';
 
@@ -31,6 +34,15 @@ export async function fetchRoutes(context: OpContext, nodes: readonly Node[], fe
       return { node, table, ...(await askNode(node, table, fetchRoute)) };
     });
   return Promise.all(facts);
+}
+
+/** Sends a request without a route to the floating address. Undefined if no node reports that it holds it, or can. */
+export async function askFloatingAddress({ meta, nodes }: Pick<StoreFacts, 'meta' | 'nodes'>, fetchRoute: FetchRoute): Promise<RouteAnswer | undefined> {
+  const address = isKnown(meta) ? floatingAddressOf(meta.value) : undefined;
+  const able = isKnown(nodes) ? nodes.value.filter(({ floating }) => floating?.state === 'holding' || floating?.state === 'standby') : [];
+  const port = able.map((node) => ingressPortsOf(node).plain).find((one) => one !== undefined);
+  if (address === undefined || port === undefined) return undefined;
+  return fetchRoute({ address, port, isSecure: false, host: unroutedHost, path: '/' });
 }
 
 async function askNode(node: Node, { routes }: IngressTable, fetchRoute: FetchRoute): Promise<Pick<IngressFacts, 'answers' | 'unrouted'>> {

@@ -52,6 +52,7 @@ import { hasMeshPorts, isServed, takenPort } from '#plan/network/sidecars/sideca
 import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import { accountsProblem } from '#plan/ingress/node/basic-auth.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
+import { floatingReport, keepalivedProblem } from '#plan/ingress/node/keepalived.ts';
 import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
 import { isAlmostFull } from '#plan/images/unused-images.ts';
 import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
@@ -313,6 +314,9 @@ export const agentConditions = [
   'caddy_refused',
   'caddy_too_old',
   'accounts_unusable',
+  'floating_failed',
+  'floating_in_use',
+  'floating_command_failed',
   'sidecar_down',
   'identity_lost',
   'certificate_failed',
@@ -380,6 +384,8 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
     add('caddy_too_old', reasonOf('caddy_too_old'));
   const unusable = accountsProblem(snapshot.caddy);
   if (unusable) add('accounts_unusable', unusable);
+  const floating = keepalivedProblem(snapshot);
+  if (floating) add(floating.code, floating);
   if (snapshot.mesh.processes.known) {
     for (const [name, { failures = 0 }] of snapshot.mesh.processes.value) {
       // The message stays the same, so that it does not flap.
@@ -432,6 +438,7 @@ export function nodeReport(
   const applied = appliedNow(snapshot, before.ingress_revision);
   const caddy = caddyNow(snapshot.caddy, before.caddy);
   const streams = servedStreams(snapshot, before.streams);
+  const floating = floatingReport(snapshot, before.floating);
   const trusted = trustedHere(snapshot) ?? before.trusted_cas;
   const next: NodeReport = {
     last_heartbeat: before.last_heartbeat ?? since,
@@ -447,6 +454,7 @@ export function nodeReport(
     ...(applied !== undefined && { ingress_revision: applied }),
     ...(caddy && { caddy }),
     ...(streams && { streams }),
+    ...(floating && { floating }),
     ...(facts.localNames && { local_names: facts.localNames }),
     ...(facts.wireguard && { wireguard: facts.wireguard }),
     ...facts.volumes,

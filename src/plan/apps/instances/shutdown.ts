@@ -1,8 +1,9 @@
-// A shutdown of the machine: Caddy stops first, then each app before those that it depends on, then the sidecars. Pure.
+// A shutdown of the machine: keepalived and Caddy stop first, then each app before those that it depends on, then the sidecars. Pure.
 // Guarantees: removes nothing, so that everything starts again after the boot. It ends also without the store or an engine.
 import { isDrained, type LocalInstance, type Steps } from '#plan/core/node/local-instance.ts';
 import { hasFailedToStop, shutdownCause } from './outage.ts';
-import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { instanceKey, type NodeAction, type NodeSnapshot, type Observed, type ProcessView } from '#plan/core/node/snapshot.ts';
+import { keepalivedKey } from '#plan/ingress/node/keepalived.ts';
 
 function haveAppsEnded(snapshot: NodeSnapshot, work: readonly LocalInstance[]): boolean {
   return work.every((one) => {
@@ -14,19 +15,20 @@ function haveAppsEnded(snapshot: NodeSnapshot, work: readonly LocalInstance[]): 
   });
 }
 
-/** Stops Caddy, and the sidecars after the last app. Undefined: the sidecars are still needed. */
-export function planShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): { caddy: Steps; sidecars: Steps | undefined } {
-  const { caddy, mesh } = snapshot;
+/** Stops keepalived, then Caddy, and the sidecars after the last app. Undefined: the sidecars are still needed. */
+export function planShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): { ingress: Steps; sidecars: Steps | undefined } {
+  const { caddy, keepalived, mesh } = snapshot;
   const how = { reason: shutdownCause, isForShutdown: true } as const;
   const stepsOf = (actions: NodeAction[]): Steps => ({
     actions: actions.filter(({ key }) => !hasFailedToStop(snapshot, key)),
     blocked: [],
   });
-  const hasCaddy = caddy.process.known && caddy.process.value.state === 'running';
+  const runs = (process: Observed<ProcessView> | undefined): boolean => process?.known === true && process.value.state === 'running';
   const sidecars = [...(mesh.processes.known ? mesh.processes.value : [])].filter(([, { state }]) => state === 'running');
   const stops = sidecars.map(([process]): NodeAction => ({ kind: 'stop_sidecar', key: `process/${process}`, process, ...how }));
-  const ofCaddy = stepsOf(hasCaddy ? [{ kind: 'stop_caddy', key: 'caddy', ...how }] : []);
-  return { caddy: ofCaddy, sidecars: ofCaddy.actions.length === 0 && haveAppsEnded(snapshot, work) ? stepsOf(stops) : undefined };
+  const handOver = stepsOf(runs(keepalived?.process) ? [{ kind: 'stop_keepalived', key: keepalivedKey, ...how }] : []);
+  const ingress = handOver.actions.length > 0 ? handOver : stepsOf(runs(caddy.process) ? [{ kind: 'stop_caddy', key: 'caddy', ...how }] : []);
+  return { ingress, sidecars: ingress.actions.length === 0 && haveAppsEnded(snapshot, work) ? stepsOf(stops) : undefined };
 }
 
 /** Checks whether the machine shuts down, and nothing is left to stop. */

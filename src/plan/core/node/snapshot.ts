@@ -17,6 +17,7 @@ import type { SecretId, SecretVersionId } from '#model/secrets/secrets.ts';
 import type { SecondWriter, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 import type { Backoff } from '#plan/core/backoff.ts';
 import type { UnusedImage } from './images-view.ts';
+import type { KeepalivedConfig, KeepalivedView } from './keepalived-view.ts';
 import type { PacketFilterSnapshot } from './network-view.ts';
 import type { Action, Plan } from '#plan/core/plan.ts';
 import type { FirewallRules, Port } from '#plan/core/node/firewall-rules.ts';
@@ -393,6 +394,8 @@ export interface NodeSnapshot {
   secrets: SecretsSnapshot;
   mesh: MeshSnapshot;
   caddy: CaddySnapshot;
+  /** Absent if the node has neither a floating address nor a keepalived. */
+  keepalived?: KeepalivedView & { process: Observed<ProcessView> };
   /** Keys of actions that ran during the observation. */
   busy: ReadonlySet<string>;
   /** Actions in backoff, by `waitName`. */
@@ -468,7 +471,11 @@ export type NodeAction =
   | (Action<'start_caddy'> & { restart: boolean })
   | (Action<'stop_caddy'> & { isForShutdown?: true })
   | (Action<'put_routes'> & CaddyWrite & { revision: number })
-  | Action<'remove_routes'>;
+  | Action<'remove_routes'>
+  /** `checksAddress`: it starts only if no device has the address. */
+  | (Action<'start_keepalived'> & { config: KeepalivedConfig; checksAddress: boolean })
+  | (Action<'reload_keepalived'> & { config: KeepalivedConfig })
+  | (Action<'stop_keepalived'> & { isForShutdown?: true });
 
 export type NodeActionKind = NodeAction['kind'];
 
@@ -483,6 +490,7 @@ const endings: ReadonlySet<NodeActionKind> = new Set([
   'stop_sidecar',
   'stop_caddy',
   'remove_routes',
+  'stop_keepalived',
 ]);
 
 /** Returns the key of an action's backoff. Removals have their own, so that a failed start does not delay them. */

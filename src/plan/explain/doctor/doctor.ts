@@ -5,6 +5,7 @@ import { reasonOf } from '#model/explain/reasons.ts';
 import { checkBackupTargets } from './backup-targets.ts';
 import { checkClock } from './clock.ts';
 import type { DoctorFacts } from './facts.ts';
+import { checkFloatingAddress } from './floating-address.ts';
 import { checkKeyFiles } from './key-files.ts';
 import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
@@ -31,7 +32,7 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
     ...checkBackupTargets(store),
   ],
   machine: checkHost,
-  ingress: ({ ingress }) => (ingress ? checkIngress(ingress) : []),
+  ingress: (facts) => (facts.ingress ? [...checkIngress(facts.ingress), ...checkFloatingAddress(facts)] : []),
   network: ({ pairs }) => ofNodes('pairs', pairs, checkPairs),
   os: ({ systems }) => ofNodes('os', systems, checkOs),
 };

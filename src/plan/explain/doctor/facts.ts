@@ -14,7 +14,7 @@ import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { ShareUsage } from '#plan/store/share-limits.ts';
 import type { Known } from '#plan/core/finding.ts';
-import type { IngressFacts } from './ingress.ts';
+import type { IngressFacts, RouteAnswer } from './ingress.ts';
 import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { PairFacts } from './pairs.ts';
 
@@ -27,6 +27,8 @@ export interface DoctorFacts {
   store: StoreFacts;
   /** Absent if the routes were not fetched. */
   ingress?: Known<readonly IngressFacts[]>;
+  /** To a request for the floating address; absent if none was sent. */
+  floatingAnswer?: RouteAnswer | undefined;
   pairs?: Known<PairFacts>;
   /** By node. */
   systems?: Known<ReadonlyMap<string, Known<OsFacts>>>;

@@ -6,6 +6,7 @@ import { renewalTroubles } from '#plan/explain/doctor/certificates.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { spaceTroubles } from '#plan/explain/doctor/store.ts';
 import { backupProblems } from '#plan/install/recovery/cluster-backups.ts';
+import { floatingProblemOf, floatingStateOf } from '#plan/ingress/floating-address.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
@@ -99,4 +100,12 @@ export function dashboardProblems({ all }: ProblemFacts): ClusterProblem[] {
   const [host] = all.flatMap((one) => (one.ok && one.kind === 'cluster' && one.entry.record.dashboard_host) || []);
   const isServed = all.some((one) => one.ok && one.kind === 'ingress' && one.entry.record.dashboard);
   return host === undefined || isServed ? [] : [clusterProblemOf('cluster', explain('dashboard_unserved', { host }))];
+}
+
+/** Finds a floating address without a holder, or with several. */
+export function floatingProblems({ all }: ProblemFacts): ClusterProblem[] {
+  const [nodes, alive] = [validRecordsOf(all, 'node'), byId(all, 'liveness')];
+  const state = floatingStateOf(validRecordsOf(all, 'cluster')[0], nodes, alive);
+  const problem = state && floatingProblemOf(state, nodes, alive);
+  return problem ? [clusterProblemOf('cluster', explainReason(problem))] : [];
 }

@@ -2,6 +2,7 @@
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
+import { type FloatingState, floatingStateOf } from '#plan/ingress/floating-address.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
 import { byId, entryKindOf, validRecordsOf } from '#plan/core/entries.ts';
@@ -19,6 +20,8 @@ export interface ClusterStatus {
   versions: VersionInUse[];
   /** The leading controller. */
   leader: string | null;
+  /** Null if the cluster has no floating address. */
+  floating: FloatingState | null;
   /** Of the store. */
   revision: number;
   counts: Record<'nodes' | 'nodes_active' | 'agents_alive' | 'services' | 'instances' | 'instances_ready' | 'invalid_records', number>;
@@ -43,6 +46,7 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
     format: misfit?.details.format ?? (meta ? (meta.format ?? oldestFormat) : null),
     versions: versionsIn(all),
     leader: leader ?? null,
+    floating: floatingStateOf(meta, validRecordsOf(all, 'node'), liveness) ?? null,
     revision,
     counts: {
       nodes: nodes.size,

@@ -9,6 +9,8 @@ import { explain } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { failsAt, followInstance } from './prediction.ts';
 import { absentAgentReason, blockInstance } from './instance.ts';
+import { explainFloating } from './floating-address.ts';
+import { awaitsFloatingAddress } from '#plan/ingress/floating-address.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockBroken, blockCertificates, followPlan, releaseCommandOf, type Why } from './parts.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -45,6 +47,7 @@ export function explainNode(why: Why, id: string): boolean {
     if (type === 'node_lost' || type === 'draining' || type === 'mass_loss') continue;
     why.block(`node ${id}`, { reason: type, details, message, since }, { about: { node: id, edit: editCommand('node', id) } });
   }
+  if (entry?.record.floating) explainFloating(why, entry.record);
   explainMoves(why, ({ from, to }) => from === id || to === id);
   explainRebalance(why, ({ from, to }) => from === id || to === id);
   blockCertificates(why, ({ node_id: node }) => node === id);
@@ -111,7 +114,8 @@ function blockDrain(why: Why, view: NodeView): void {
   const left = leftOnNodes(tables, new Set([view.id])).get(view.id) ?? [];
   const since = (view.entry?.record.conditions ?? []).find(({ type }) => type === 'draining')?.since;
   if (left.length === 0) {
-    if (!movesOf(tables).some(({ record }) => record.from === view.id && !hasEnded(record)))
+    if (view.entry && awaitsFloatingAddress(tables, view.entry.record)) why.follow('the drain is done', 'when another node holds the floating address');
+    else if (!movesOf(tables).some(({ record }) => record.from === view.id && !hasEnded(record)))
       answer.actual.push(`drained: ${emptyText(tables, view.id)}`);
     return;
   }

@@ -19,6 +19,7 @@ import { editCommand } from '#model/core/commands.ts';
 import { explainBackups } from './backups.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './prediction.ts';
+import { explainFloating } from './floating-address.ts';
 import { grantLines } from './grant.ts';
 import { blockInstance, instanceLine, lastCrash, outputOfEvent } from './instance.ts';
 import { localNameStates, wildcardNote } from './local-names.ts';
@@ -112,6 +113,7 @@ function explainRoutes(why: Why, service: Service, status: ServiceStatus | undef
   const { announced, problems } = localNameStates(status?.hosts?.names ?? [], all, liveness);
   why.answer.actual.push(...announced, ...(status?.hosts?.names ?? []).flatMap((host) => wildcardNote(host) ?? []));
   for (const problem of problems) why.block(`routes of ${service.name}`, problem);
+  if (service.routes?.length) explainFloating(why);
 }
 
 /** Adds nodes that may not have a certificate of the service: it runs there, but all its calls fail. */

@@ -21,6 +21,7 @@ import { formatRefusal } from '#plan/store/store-trust.ts';
 import { explain as explainCode, explainReason } from '#model/explain/reasons.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
+import { explainFloating } from './floating-address.ts';
 import { explainInstance } from './instance.ts';
 import { explainNode } from './node.ts';
 import {
@@ -141,6 +142,7 @@ function explainSettings(why: Why, kind: 'cluster' | 'policy', id: string): bool
   }
   answer.desired.push('a leading controller, and a store that takes writes. For services and nodes: photoncloud-ctl status');
   answer.actual.push(`${leader ?? 'no controller'} leads`);
+  explainFloating(why);
   if (plan.massLoss) why.block('the cluster', explainCode('mass_loss', { nodes: plan.lostCount }));
   return id === tables.clusterId && (tables.meta !== undefined || broken.length > 0);
 }

@@ -18,22 +18,30 @@ function ipAndPortOf(url: string): { ip: string | undefined; port: number } {
   return { ip: normalizedIp(parsed?.hostname.replace(/^\[|\]$/g, '') ?? ''), port: Number(parsed?.port || 443) };
 }
 
+/** Returns the address of a node, once a connection has shown it there. */
+export function verifiedIpOf({ nodes }: ClusterTables, id: string): string | undefined {
+  const node = nodes.get(id)?.record;
+  return node && node.joined_from === undefined ? normalizedIp(node.ip) : undefined;
+}
+
+/** Returns the port of the controller at an address. The `published` one stays through a restart, until the machine has left the store too. */
+export function controllerPortOf(tables: ClusterTables, ip: string, published: number | undefined): number | undefined {
+  const controllers = [...tables.controllers.values()].map(({ record }) => record);
+  const ports = controllers.flatMap(({ api }) => api.map(ipAndPortOf)).flatMap((api) => (api.ip === ip ? [api.port] : []));
+  if (ports.length > 0) return Math.min(...ports);
+  const isMember = controllers.some(({ endpoints }) => endpoints.some((url) => ipAndPortOf(url).ip === ip));
+  return controllers.length === 0 || isMember ? published : undefined;
+}
+
 /** Returns the dashboard's route for each node that serves it. `serving`: the ids of all ingress nodes. */
 export function settleDashboard(tables: ClusterTables, serving: readonly string[]): Map<string, Dashboard> {
   const host = dashboardHostOf(tables);
   if (host === undefined) return new Map();
-  const controllers = [...tables.controllers.values()].map(({ record }) => record);
-  const apis = controllers.flatMap(({ api }) => api.map(ipAndPortOf));
-  const members = controllers.flatMap(({ endpoints }) => endpoints.map((url) => ipAndPortOf(url).ip));
   const found = serving.flatMap((id) => {
-    const node = tables.nodes.get(id)?.record;
-    const ip = node && node.joined_from === undefined ? normalizedIp(node.ip) : undefined;
+    const ip = verifiedIpOf(tables, id);
     if (ip === undefined) return [];
     const published = tables.ingress.get(id)?.record.dashboard;
-    // A restart of the controller must not reload Caddy. The route ends when the machine has left the store too.
-    const kept = published?.ip === ip && (controllers.length === 0 || members.includes(ip)) ? [published.port] : [];
-    const ports = apis.flatMap((api) => (api.ip === ip ? [api.port] : [])).sort((a, b) => a - b);
-    const [port] = [...ports, ...kept];
+    const port = controllerPortOf(tables, ip, published?.ip === ip ? published.port : undefined);
     return port === undefined ? [] : [{ id, ip, port }];
   });
   const all = found.map(({ ip }) => ip).sort();

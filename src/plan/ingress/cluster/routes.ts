@@ -18,6 +18,7 @@ import { planAction, remove } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { type Claim, keptClaimOf } from './claim.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
+import { settleFloatingAddress } from './floating-address.ts';
 import { settleSecrets } from './route-secrets.ts';
 import { fitIntoTable } from './size-limits.ts';
 import { httpsOf, settleHttps } from './https.ts';
@@ -66,11 +67,12 @@ export function planIngress(context: PlanContext): IngressPlan {
   const unreported = brokenWithoutRoutes(context);
   const dashboards = settleDashboard(context.snapshot.tables, serving);
   const localNames = settleLocalNames(context, nodes, claims);
+  const floating = settleFloatingAddress(context.snapshot.tables, nodes);
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;
     const dashboard = dashboards.get(node.id);
     const https = httpsOf(context, node.id, dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts, serving);
-    const served = { announces: localNames.get(node.id), claims, dashboard, https, secrets, streamsOf };
+    const served = { announces: localNames.get(node.id), claims, dashboard, floating: floating.get(node.id), https, secrets, streamsOf };
     for (const called of publish(context, node, node.entry.record, served, unreported)) routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(serving));
@@ -225,6 +227,7 @@ interface Served {
   announces: IngressTable['announces'];
   claims: readonly Claim[];
   dashboard: IngressTable['dashboard'];
+  floating: IngressTable['floating'];
   https: IngressTable['https'];
   secrets: IngressTable['secrets'];
   streamsOf: StreamsOfNode;
@@ -238,7 +241,7 @@ function publish(
   context: PlanContext,
   node: NodeView,
   record: Node,
-  { announces, claims, dashboard, https, secrets, streamsOf }: Served,
+  { claims, streamsOf, ...parts }: Served,
   unreported: readonly string[],
 ): ReadonlySet<string> {
   const { tables } = context.snapshot;
@@ -279,8 +282,9 @@ function publish(
   const proxies = tables.meta ? tables.meta.record.ingress : table?.record.proxies;
   if (routes.length < claims.length) context.blocked.push({ key: tableKey, ...explain('no_free_port', { node: node.id }) });
   const writes: RecordWrite[] = [];
-  const derived = { announces, dashboard, https, proxies, routes, secrets };
+  const derived = { ...parts, proxies, routes };
   if (!table || Object.entries(derived).some(([name, value]) => !sameJson(table.record[name as keyof typeof derived], value))) {
+    const { announces, dashboard, floating, https, secrets } = parts;
     const next: IngressTable = {
       ...Object.fromEntries(Object.entries(table?.record ?? {}).filter(([name]) => !(name in derived))),
       ...(proxies && { proxies }),
@@ -289,6 +293,7 @@ function publish(
       listen: table?.record.listen ?? [],
       ...(announces && { announces }),
       ...(dashboard && { dashboard }),
+      ...(floating && { floating }),
       ...(https && { https }),
       ...(secrets && { secrets }),
       routes,

@@ -12,6 +12,7 @@ import { clockCondition } from '#plan/nodes/clock-skew.ts';
 import { agentAbsentGuard, planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
+import { awaitsFloatingAddress } from '#plan/ingress/floating-address.ts';
 import { controllerConditions } from '#plan/reports/copy.ts';
 import { suspensionOf } from '#plan/store/suspension.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -118,8 +119,10 @@ function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>,
     conditions.push({ type: 'in_service_range', ...explain('in_service_range', { address: entry.record.ip }) });
   if (node.intent === 'draining') {
     const isDone = left === 0 && !context.moves.underWay.some(({ from }) => from === node.id);
-    const volumes = isDone ? dataOn(context.snapshot.tables, node.id) : [];
-    conditions.push({ type: 'draining', ...(isDone ? explain('done', { volumes }) : explain('in_progress', { left })) });
+    const { tables } = context.snapshot;
+    if (!isDone) conditions.push({ type: 'draining', ...explain('in_progress', { left }) });
+    else if (awaitsFloatingAddress(tables, entry.record)) conditions.push({ type: 'draining', ...explain('floating_not_moved') });
+    else conditions.push({ type: 'draining', ...explain('done', { volumes: dataOn(tables, node.id) }) });
   }
   return conditions;
 }

@@ -82,6 +82,9 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
   stop_caddy: { done: () => explain('caddy_stopped'), failed: 'node' },
   put_routes: { done: ({ revision }) => explain('routes_applied', { revision }), failed: 'node' },
   remove_routes: { done: () => explain('routes_removed'), failed: 'node' },
+  start_keepalived: { done: () => explain('keepalived_started'), failed: { none: 'it is a condition of the node' } },
+  reload_keepalived: { done: inPlace, failed: 'node' },
+  stop_keepalived: { done: () => explain('keepalived_stopped'), failed: 'node' },
 };
 
 /** Returns the events of a completed action. */
@@ -215,16 +218,18 @@ export function eventsOfInstance(before: ServiceInstance, after: ServiceInstance
 
 const own: ReadonlySet<string> = new Set(agentConditions);
 
-type Reported = Pick<NodeReport, 'conditions'>;
+type Reported = Pick<NodeReport, 'conditions' | 'floating'>;
 
 /** Returns the events of a node whose agent has reported something new. */
 export function eventsOfNode(nodeId: string, before: Reported, after: Reported): EventNote[] {
   const subject = { kind: 'node' as const, id: nodeId };
+  const taken = after.floating?.state === 'holding' && after.floating.since !== before.floating?.since ? after.floating : undefined;
   // A failed certificate request has its own event; see `eventsOfOutcome`.
-  return conditionEvents(
+  const ofConditions = conditionEvents(
     subject,
     before.conditions ?? [],
     after.conditions ?? [],
     (type) => own.has(type) && type !== 'certificate_failed',
   );
+  return taken ? [...ofConditions, { ...subject, ...explain('floating_taken', { address: taken.address }) }] : ofConditions;
 }

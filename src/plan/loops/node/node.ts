@@ -9,6 +9,7 @@ import { inBootOrder } from '#plan/apps/instances/boot.ts';
 import { planSecretRemovals, withSecrets } from '#plan/apps/instances/secrets.ts';
 import { planShutdown } from '#plan/apps/instances/shutdown.ts';
 import { planCaddy, routesDueInMs } from '#plan/ingress/node/caddy.ts';
+import { planKeepalived } from '#plan/ingress/node/keepalived.ts';
 import { identityProblem, planIdentity } from '#plan/certificates/node-certificate.ts';
 import { dueInMs, planInstance } from '#plan/apps/instances/next-step.ts';
 import { planMesh, planNetworks, planSidecars } from '#plan/network/sidecars/sidecars.ts';
@@ -33,7 +34,8 @@ export function planNode(snapshot: NodeSnapshot, work: readonly LocalInstance[] 
     shutdown?.sidecars ?? planSidecars(snapshot),
     ...work.map((one) => withSecrets(snapshot, one, inBootOrder(snapshot, work, one, planInstance(snapshot, one)))),
     planSecretRemovals(snapshot, work),
-    shutdown?.caddy ?? planCaddy(snapshot),
+    shutdown?.ingress ?? planCaddy(snapshot),
+    ...(shutdown ? [] : [planKeepalived(snapshot)]),
   ];
   parts.push(
     planImages(
@@ -64,7 +66,7 @@ export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstan
     .filter((ms) => ms !== undefined);
   for (const wait of snapshot.waits.values()) if (wait.remainingMs > 0) due.push(wait.remainingMs);
   const processes = snapshot.mesh.processes.known ? [...snapshot.mesh.processes.value.values()] : [];
-  if (snapshot.caddy.process.known) processes.push(snapshot.caddy.process.value);
+  for (const process of [snapshot.caddy.process, snapshot.keepalived?.process]) if (process?.known) processes.push(process.value);
   for (const { retryAtMs } of processes)
     if (retryAtMs !== undefined && retryAtMs > snapshot.monotonicMs) due.push(retryAtMs - snapshot.monotonicMs);
   for (const sinceMs of [snapshot.mesh.pendingSinceMs, snapshot.caddy.pendingSinceMs]) {

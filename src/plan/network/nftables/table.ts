@@ -222,6 +222,8 @@ function sourcesChain(bridges: readonly BridgeRule[], range: string | undefined)
     'iifname != "lo" ip saddr 0.0.0.0 udp sport . udp dport != { 68 . 67 } drop',
     // A container can publish the port of DHCP servers. A real server never answers to loopback.
     'iifname "lo" ip daddr 127.0.0.0/8 udp sport 67 udp dport 68 drop',
+    // With the address of its node as the source, a container's VRRP would take the floating address from all nodes.
+    'iifname @bridges meta l4proto 112 drop',
     // A container can't become the router of the machine.
     'iifname @bridges icmpv6 type { nd-router-advert, nd-redirect } drop',
     ...(range === undefined ? [] : bridges.flatMap(({ bridge }) => queryLimits(`iifname ${quoted(bridge)}`, dnsAddressOf(range)))),

@@ -1,0 +1,181 @@
+// Observes, starts and stops the keepalived of this node. src/plan/ingress/node/keepalived.ts decides.
+// Guarantees: does nothing on a node without a floating address. keepalived outlives the agent. The address of a killed keepalived is
+// removed before the next start, and with a stop.
+import { createSocket } from 'node:dgram';
+import { PhotonError } from '#model/core/errors.ts';
+import type { IngressTable } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import type { KeepalivedConfig, KeepalivedView } from '#plan/core/node/keepalived-view.ts';
+import { isOwnAddress } from '#platform/net/host-subnets.ts';
+import type { ObservedProcess, Timer } from '#platform/ports.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import { repeat } from '#platform/time/periodic.ts';
+import { hasJoined } from '#agent/certificates/node-certificate.ts';
+import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { Part } from '#agent/core/part.ts';
+import { defaultPath } from '#agent/processes/launch.ts';
+import { keepalivedConf, keepalivedScript } from './keepalived-files.ts';
+
+export const keepalivedProcess = 'keepalived';
+
+interface Options extends Pick<AgentInterfaces, 'clock' | 'files' | 'localNetwork' | 'processes'> {
+  config: AgentConfig;
+  onChange: () => void;
+}
+
+/** What a pass knows. `hasIdentity`: false if it has found that controllers refuse the node. */
+interface Known {
+  floating: IngressTable['floating'];
+  process: ObservedProcess | undefined;
+  hasIdentity: boolean;
+  full: boolean;
+}
+
+const lookEveryMs = 500;
+const networksEveryMs = 5000;
+/** Longer than the agent of a removed peer needs to stop its keepalived. */
+const keepPeersMs = 60_000;
+/** The kernel sends an ARP request each second. */
+const arpPatienceMs = 2500;
+const stopS = 5;
+
+function startedFor(process: ObservedProcess | undefined): KeepalivedView['started'] {
+  const { address, device, held } = process?.spec.labels ?? {};
+  return address && device && held ? { address, held: { address: held, device } } : undefined;
+}
+
+export class Keepalived implements Part {
+  readonly #options: Options;
+  readonly #directory: string;
+  /** When the ingress record last had each peer. */
+  readonly #peers = new Map<string, number>();
+  #networks: { found: KeepalivedView['networks']; atMs: number } | undefined;
+  #isRefused: boolean | undefined;
+  #loaded: KeepalivedConfig | undefined;
+  #timer: Timer | undefined;
+  #last: { known: Known; view: KeepalivedView } | undefined;
+
+  constructor(options: Options) {
+    this.#options = options;
+    this.#directory = pathsOf(options.config.data_dir).keepalived;
+  }
+
+  /** Returns undefined if the node has neither a floating address nor a keepalived. Until then, a change starts a pass. */
+  async observe(known: Known): Promise<KeepalivedView | undefined> {
+    const { clock, config, files } = this.#options;
+    if (!known.floating && !known.process) {
+      this.close();
+      return undefined;
+    }
+    // An agent that starts after the deletion of its node knows that only from the disk.
+    if (known.full || this.#isRefused !== false) this.#isRefused = (await hasJoined(config, files, clock)) === 'invalid';
+    this.#last = { known, view: await this.#look(known) };
+    this.#timer ??= repeat(clock, lookEveryMs, 'keepalived', () => this.#watch());
+    return this.#last.view;
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** With `checksAddress`, throws `conflict` if a device has the address. */
+  async run(config: KeepalivedConfig, checksAddress: boolean): Promise<void> {
+    const { files, processes } = this.#options;
+    const directory = this.#directory;
+    await this.#release();
+    if (checksAddress && (await this.#isInUse(config.held))) throw new PhotonError('conflict', `${config.address} is in use`);
+    // With the pid files of an earlier boot, keepalived may refuse to start.
+    await files.remove(directory);
+    await this.#write(config);
+    const paths = [`--use-file=${directory}/keepalived.conf`, `--pid=${directory}/main.pid`, `--vrrp_pid=${directory}/vrrp.pid`];
+    await processes.start({
+      name: keepalivedProcess,
+      command: 'keepalived',
+      args: ['--vrrp', '--dont-fork', '--log-console', '--no-syslog', ...paths],
+      env: { PATH: defaultPath },
+      labels: { address: config.address, held: config.held.address, device: config.held.device },
+    });
+    this.#loaded = config;
+  }
+
+  async reload(config: KeepalivedConfig): Promise<void> {
+    // The operator restarts the agent after a fix of the command.
+    if (!this.#loaded) await this.#options.files.remove(`${this.#directory}/failed`);
+    await this.#write(config);
+    await this.#options.processes.signal(keepalivedProcess, 'SIGHUP');
+    this.#loaded = config;
+  }
+
+  /** Hands the address over. In a shutdown, the log stays. */
+  async stop(isForShutdown: boolean): Promise<void> {
+    const { files, processes } = this.#options;
+    await processes.stop(keepalivedProcess, 'SIGTERM', stopS);
+    await this.#release();
+    await files.remove(this.#directory);
+    if (!isForShutdown) await processes.remove(keepalivedProcess);
+  }
+
+  async #write(config: KeepalivedConfig): Promise<void> {
+    const script = `${this.#directory}/steps.sh`;
+    await this.#options.files.write(script, keepalivedScript(config), 0o600);
+    await this.#options.files.write(`${this.#directory}/keepalived.conf`, keepalivedConf(config, script), 0o600);
+  }
+
+  /** Removes the address that a killed keepalived has left. */
+  async #release(): Promise<void> {
+    const process = (await this.#options.processes.list()).find(({ name }) => name === keepalivedProcess);
+    const held = startedFor(process)?.held;
+    if (held && !process?.isOfLastBoot && (await isOnInterface(held)))
+      await runProgram('ip', ['address', 'delete', `${held.address}/32`, 'dev', held.device]);
+  }
+
+  /** Asks by ARP, which a device answers also behind its firewall. */
+  async #isInUse({ address, device }: KeepalivedConfig['held']): Promise<boolean> {
+    if (await isOwnAddress(address)) return true;
+    const neighbour = (verb: string): Promise<string> => runProgram('ip', ['neighbour', verb, 'to', address, 'dev', device]);
+    await neighbour('flush');
+    const socket = createSocket('udp4').on('error', () => undefined);
+    socket.send('', 9, address, () => socket.close());
+    await this.#options.clock.sleep(arpPatienceMs);
+    return (await neighbour('show')).includes('lladdr');
+  }
+
+  async #watch(): Promise<void> {
+    const last = this.#last;
+    if (last && !sameJson(await this.#look(last.known), last.view)) this.#options.onChange();
+  }
+
+  async #look({ floating, hasIdentity, process }: Known): Promise<KeepalivedView> {
+    const { clock, config, files, localNetwork } = this.#options;
+    const nowMs = clock.monotonic();
+    const peers = floating?.peers ?? [];
+    for (const peer of peers) this.#peers.set(peer, nowMs);
+    for (const [peer, atMs] of this.#peers) if (nowMs - atMs >= keepPeersMs) this.#peers.delete(peer);
+    if (!this.#networks || nowMs - this.#networks.atMs >= networksEveryMs) {
+      const all = ((await localNetwork?.interfaces()) ?? []).filter(({ isEthernet }) => isEthernet);
+      this.#networks = { found: all.flatMap(({ cidrs, name: device }) => cidrs.map((cidr) => ({ device, cidr }))), atMs: nowMs };
+    }
+    const [state, moved, failed] = await Promise.all(['state', 'moved', 'failed'].map((name) => files.read(`${this.#directory}/${name}`)));
+    const started = startedFor(process);
+    return {
+      command: config.floating?.command,
+      // The held address comes and goes, and is no network.
+      networks: this.#networks.found.filter(({ cidr }) => !cidr.endsWith('/32')),
+      leftPeers: [...this.#peers.keys()].filter((peer) => !peers.includes(peer)),
+      isRefused: !hasIdentity || this.#isRefused === true,
+      started,
+      loaded: this.#loaded,
+      hasAddress: started !== undefined && (await isOwnAddress(started.held.address)),
+      isFit: state === 'MASTER\n' || state === 'BACKUP\n',
+      isMoved: moved !== undefined,
+      failure: failed?.trim().replaceAll(/\s+/g, ' ').slice(-300),
+    };
+  }
+}
+
+async function isOnInterface({ address, device }: KeepalivedConfig['held']): Promise<boolean> {
+  const shown = await runProgram('ip', ['-oneline', 'address', 'show', 'to', `${address}/32`]);
+  return shown.split('\n').some((line) => line.includes(` ${device} `) && line.includes(` ${address}/32 `));
+}

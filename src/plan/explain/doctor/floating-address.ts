@@ -1,0 +1,32 @@
+// Checks the floating address with a request.
+// Guarantees: it passes only if one node holds it, and a Caddy of a cluster answered there.
+import { reasonOf } from '#model/explain/reasons.ts';
+import { type Finding, isKnown } from '#plan/core/finding.ts';
+import { describeFloating, floatingProblemOf, floatingStateOf } from '#plan/ingress/floating-address.ts';
+import type { DoctorFacts } from './facts.ts';
+import { checkFindings, notChecked, troubleOf } from './finding.ts';
+import { isUnrouted, type RouteAnswer } from './ingress.ts';
+
+const check = 'floating_address';
+
+/** Returns no finding if the cluster has no floating address. The check of the routes reports records that are unknown. */
+export function checkFloatingAddress({ floatingAnswer: answer, store: { alive, meta, nodes } }: DoctorFacts): Finding[] {
+  if (!isKnown(meta) || !isKnown(nodes) || !isKnown(alive)) return [];
+  const state = floatingStateOf(meta.value, nodes.value, alive.value);
+  if (!state) return [];
+  const { address } = state;
+  const problem = floatingProblemOf(state, nodes.value, alive.value);
+  const waiting = nodes.value.filter(({ floating, node_id: id }) => floating?.state === 'waiting' && alive.value.has(id));
+  const troubles = [
+    problem ? troubleOf(problem) : answerTrouble(address, answer),
+    ...waiting.map(({ node_id: node }) => troubleOf(reasonOf('floating_waiting', { address, node }), { node })),
+  ];
+  return checkFindings(check, troubles, 1, `${describeFloating(state)}; Caddy answered there`);
+}
+
+function answerTrouble(address: string, answer: RouteAnswer | undefined) {
+  if (!answer) return notChecked({ unknown: `no request was sent to ${address}`, next: 'run photoncloud-ctl doctor ingress' });
+  if (isUnrouted(answer)) return undefined;
+  const problem = 'problem' in answer ? answer.problem : `another program answered ${answer.status}`;
+  return troubleOf(reasonOf('floating_unreachable', { address, problem }));
+}

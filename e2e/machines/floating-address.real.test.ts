@@ -128,11 +128,11 @@ test('a node whose Caddy does not answer releases the address', async () => {
 });
 
 test('a drain is done only after the address has moved', async () => {
-  await one.must('photoncloud-ctl scale web 2');
+  await one.must('photoncloud-ctl scale web=2');
   await one.must(`photoncloud-ctl node drain node-1 ${wait}`);
   assert.deepEqual(await machinesWith(address, [one]), []);
   await heldByOneOf([two, three], [one]);
-  await one.must(`photoncloud-ctl node uncordon node-1; photoncloud-ctl scale web 3 ${wait}`);
+  await one.must(`photoncloud-ctl node uncordon node-1; photoncloud-ctl scale web=3 ${wait}`);
   await heldByOneOf([one], [two, three]);
 });
 

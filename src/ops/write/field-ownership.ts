@@ -31,7 +31,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     acme: 'kept',
     ingress: 'kept',
     dashboard_host: 'operator',
-    floating_address: 'operator',
+    floating_address: 'kept',
     backup: 'kept',
     timings: 'kept',
   },

@@ -75,14 +75,13 @@ afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 test('no node takes the address of a node, of another device, or of another subnet', async () => {
-  const refused = await setFloatingAddress(cluster.admin, two.ip);
-  assert.match(refused.stderr, /is the address of node node-2/);
-  assert.equal(refused.code, 2);
   await setAddress('192.0.2.7');
   await says('problems', /192\.0\.2\.7: it is in no subnet of an ingress node/);
-  await setAddress(client.ip);
-  for (const { name } of cluster.machines) await says(`why node/${name}`, /does not take the floating address .* it is in use/);
-  assert.deepEqual(await machinesWith(client.ip, cluster.machines), []);
+  for (const used of [two.ip, client.ip]) {
+    await setAddress(used);
+    for (const { name } of cluster.machines) await says(`why node/${name}`, new RegExp(`does not take the floating address ${used}: it is in use`));
+    assert.deepEqual(await machinesWith(used, cluster.machines), used === two.ip ? [two] : []);
+  }
   assert.equal((await cluster.admin.ctl(['doctor', 'ingress'])).code, 1);
 });
 

@@ -60,7 +60,6 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   await remarkModules(context, services);
   await remarkBackups(context, services);
   for (const change of changed('cluster')) await checkProxyProtocol(context, change);
-  for (const change of changed('cluster')) await checkFloatingAddress(context, change);
   const limited = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
   const policies = changed('policy');
   const closing = changed('cluster').filter(({ base, record }) => isClosed(record) && !isClosed(base));
@@ -277,21 +276,6 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
       next: 'install Caddy 2.7 or newer there, or let the load balancer send X-Forwarded-For',
     });
   }
-}
-
-/** Throws if a new floating address is that of a node. Only the nodes can check for other devices. */
-async function checkFloatingAddress(context: OpContext, { base, notes, record }: Change): Promise<void> {
-  const [before, after] = [base, record].map((meta) => (meta as ClusterMeta | undefined)?.floating_address);
-  if (after === before) return;
-  if (before !== undefined) notes.push(`$.floating_address: the nodes release ${before}, and its clients lose the cluster`);
-  if (after === undefined) return;
-  const owner = (await readRecords(context, 'node')).find(({ ip }) => ip === after);
-  if (owner)
-    throw new PhotonError('invalid_record', `$.floating_address: ${after} is the address of node ${owner.node_id}`, {
-      where: 'cluster',
-      expected: 'a free address in the subnet of the ingress nodes',
-    });
-  notes.push(`$.floating_address: photoncloud-ctl status shows which node holds ${after}, or why none does`);
 }
 
 /** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */

@@ -498,6 +498,8 @@ export function waitName(action: NodeAction): string {
   const { kind, key } = action;
   // If a replacement failed and the running sidecar then exits, the next start must not wait.
   if (kind === 'start_sidecar' && action.replaces) return `${key}/replace`;
+  // That an address is in use says nothing about the next one.
+  if (kind === 'start_keepalived') return `${key}/${action.config.address}`;
   return endings.has(kind) ? `${key}/end` : key;
 }
 

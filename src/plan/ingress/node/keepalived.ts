@@ -86,7 +86,7 @@ export function keepalivedProblem(snapshot: NodeSnapshot): Reason<'floating_comm
   if (!desired || 'outside' in desired || address === undefined || !keepalived?.process.known) return undefined;
   if ('problem' in desired) return reasonOf('floating_failed', { address, problem: desired.problem });
   const { failures = 0, state } = keepalived.process.value;
-  const wait = state === 'running' ? undefined : waits.get(keepalivedKey);
+  const wait = state === 'running' ? undefined : waits.get(`${keepalivedKey}/${address}`);
   if (wait) return wait.code === 'conflict' ? reasonOf('floating_in_use', { address }) : reasonOf('floating_failed', { address, problem: wait.message });
   if (failures >= downAfterExits) return reasonOf('floating_failed', { address, problem: 'keepalived exits repeatedly' });
   return keepalived.failure === undefined ? undefined : reasonOf('floating_command_failed', { address, output: keepalived.failure });

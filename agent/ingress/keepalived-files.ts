@@ -29,7 +29,12 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
   return [
     ...block('global_defs', ['vrrp_version 3', 'vrrp_priority -10', 'max_auto_priority -1', 'script_user root', 'enable_script_security']),
     ...checks.flatMap(({ name, ...numbers }) =>
-      block(`vrrp_script ${name}`, [`script ${run(name)}`, 'interval 1', 'timeout 4', ...Object.entries(numbers).map((one) => one.join(' '))]),
+      block(`vrrp_script ${name}`, [
+        `script ${run(name)}`,
+        'interval 1',
+        'timeout 4',
+        ...Object.entries(numbers).map((one) => one.join(' ')),
+      ]),
     ),
     ...block('vrrp_instance photoncloud', [
       'state BACKUP',

@@ -326,12 +326,18 @@ export class SnapshotMaker {
     return { ...caddy, ...(this.#caddyBehindSinceMs !== undefined && { behindSinceMs: this.#caddyBehindSinceMs }) };
   }
 
-  async #keepalived({ caddy, identity, nodeId }: NodeSnapshot, { processes }: Machine, full: boolean): Promise<Pick<NodeSnapshot, 'keepalived'>> {
+  async #keepalived(
+    { caddy, identity, nodeId }: NodeSnapshot,
+    { processes }: Machine,
+    full: boolean,
+  ): Promise<Pick<NodeSnapshot, 'keepalived'>> {
     const found = processes.known ? processes.value.find(({ name }) => name === keepalivedProcess) : undefined;
     const hasIdentity = !identity || !identityProblem(nodeId, identity);
     const view = await this.#context.keepalived.observe({ floating: caddy.table?.floating, process: found, hasIdentity, full });
     if (!view) return {};
-    const process: Observed<ProcessView> = processes.known ? { known: true, value: this.#namedProcess(processes.value, keepalivedProcess) } : processes;
+    const process: Observed<ProcessView> = processes.known
+      ? { known: true, value: this.#namedProcess(processes.value, keepalivedProcess) }
+      : processes;
     return { keepalived: { ...view, process } };
   }
 

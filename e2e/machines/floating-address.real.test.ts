@@ -55,13 +55,18 @@ async function setAddress(to: string | undefined): Promise<void> {
 
 /** Drops packets of a machine while `during` runs. */
 async function dropping(machine: Machine, hook: 'input' | 'output', match: string, during: () => Promise<unknown>): Promise<void> {
-  await machine.must(`nft 'add table inet cut; add chain inet cut c { type filter hook ${hook} priority -500; }; add rule inet cut c ${match} drop'`);
+  await machine.must(
+    `nft 'add table inet cut; add chain inet cut c { type filter hook ${hook} priority -500; }; add rule inet cut c ${match} drop'`,
+  );
   await during();
   await machine.must('nft delete table inet cut');
 }
 
 before(async () => {
-  cluster = await installCluster({ name: 'floating-address', machines: [{ roles: 'ingress' }, { roles: 'ingress' }, { roles: 'ingress' }] });
+  cluster = await installCluster({
+    name: 'floating-address',
+    machines: [{ roles: 'ingress' }, { roles: 'ingress' }, { roles: 'ingress' }],
+  });
   [one, two, three] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
   [client, address] = [await cluster.net.addHost('client', 50), cluster.net.address(100)];
   writeFileSync(caFile(), await one.must('photoncloud-ctl cert root'));
@@ -79,7 +84,8 @@ test('no node takes the address of a node, of another device, or of another subn
   await says('problems', /192\.0\.2\.7: it is in no subnet of an ingress node/);
   for (const used of [two.ip, client.ip]) {
     await setAddress(used);
-    for (const { name } of cluster.machines) await says(`why node/${name}`, new RegExp(`does not take the floating address ${used}: it is in use`));
+    for (const { name } of cluster.machines)
+      await says(`why node/${name}`, new RegExp(`does not take the floating address ${used}: it is in use`));
     assert.deepEqual(await machinesWith(used, cluster.machines), used === two.ip ? [two] : []);
   }
   assert.equal((await cluster.admin.ctl(['doctor', 'ingress'])).code, 1);
@@ -136,7 +142,10 @@ test('a drain is done only after the address has moved', async () => {
 });
 
 test('if the holder only sends, or only receives, another node serves the clients', async () => {
-  for (const [hook, match] of [['input', 'iifname eth0'], ['output', 'oifname eth0']] as const) {
+  for (const [hook, match] of [
+    ['input', 'iifname eth0'],
+    ['output', 'oifname eth0'],
+  ] as const) {
     await dropping(one, hook, match, () => heldByOneOf([two, three]));
     await heldByOneOf([one], [two, three]);
   }
@@ -175,7 +184,7 @@ test('with three controllers, the dashboard follows the address, also away from 
   await first.must('systemctl start photoncloud-controller');
 });
 
-test("with a command, the holder runs it, and one whose command fails gives way", async () => {
+test('with a command, the holder runs it, and one whose command fails gives way', async () => {
   const command = ['sh', '-c', 'if [ -e /root/broken ]; then echo "no token"; exit 3; fi; echo "$FLOATING_ADDRESS" >/root/moved'];
   await setAddress('shop.example');
   await says('problems', /shop\.example: it is in no subnet/);
@@ -195,7 +204,8 @@ test("with a command, the holder runs it, and one whose command fails gives way"
 });
 
 test('a deleted node stops its keepalived, and all do without the field', async () => {
-  for (const machine of [one, two]) await machine.must("sed -i '/^\\[floating\\]/,+1d' /etc/photoncloud/node-agent.toml; systemctl restart photoncloud-agent");
+  for (const machine of [one, two])
+    await machine.must("sed -i '/^\\[floating\\]/,+1d' /etc/photoncloud/node-agent.toml; systemctl restart photoncloud-agent");
   await setAddress(address);
   await settledHolder(cluster.admin, 2);
   const hasStopped = (machine: Machine) => waitFor('keepalived to end', async () => (await machine.run('pgrep -x keepalived')).code === 1);

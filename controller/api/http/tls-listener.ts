@@ -99,7 +99,10 @@ export function advertised(listen: string, names: readonly string[], port: numbe
   return [...new Set(hosts)].map((name) => `https://${isIP(name) === 6 ? `[${name}]` : name}:${port}`);
 }
 
-function credentialsOf({ authorities, clock, floating, listen, names, random }: ListenerOptions): { context: SecureContextOptions; renewAt: number } {
+function credentialsOf({ authorities, clock, floating, listen, names, random }: ListenerOptions): {
+  context: SecureContextOptions;
+  renewAt: number;
+} {
   const { privateKey, privateKeyPem } = generateKey();
   const all = [...new Set([...ownNames(parseListen(listen).host), ...names, floating.current() ?? []].flat())];
   const issuer = issuerOf(authorities);

@@ -182,6 +182,13 @@ export type SecretScope = string;
  */
 export type RouteSecret = string;
 /**
+ * An IPv4 address without a prefix length, or a host name in lower case.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "floating_address".
+ */
+export type FloatingAddress = string;
+/**
  * Remove `path` from the path of the request, and send it in X-Forwarded-Prefix.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -2384,6 +2391,10 @@ export interface ClusterMeta {
    * Host name of the dashboard and the API. Only ingress nodes that run a controller serve it, with a certificate of the ACME server. No service gets a route for it.
    */
   dashboard_host?: string;
+  /**
+   * A free IPv4 address in the subnet of the ingress nodes. One of them holds it, for routes, API and dashboard. With `floating.command` on the nodes, also any other address, or a host name.
+   */
+  floating_address?: string;
   backup?: BackupSettings;
   /**
    * Timings of the cluster.
@@ -3083,6 +3094,34 @@ export interface IngressTable {
      * @maxItems 1000
      */
     peers: Ip[];
+  };
+  /**
+   * Only if the cluster has a floating address.
+   */
+  floating?: {
+    address: FloatingAddress;
+    /**
+     * An IPv4 or IPv6 address, without port or zone.
+     */
+    ip: string;
+    /**
+     * Addresses of the other ingress nodes.
+     *
+     * @maxItems 10000
+     */
+    peers: Ip[];
+    /**
+     * A TCP port.
+     */
+    controller_port?: number;
+    /**
+     * The node holds the address only if no other can.
+     */
+    is_draining?: boolean;
+    /**
+     * A node has held the address. Until then, each node first checks that no device has it.
+     */
+    is_claimed?: boolean;
   };
   /**
    * The secrets of the routes. The node gets exactly these versions.
@@ -3950,6 +3989,7 @@ export interface NodeReport {
   ingress_revision?: number;
   caddy?: NodeCaddy;
   local_names?: LocalNames;
+  floating?: NodeFloating;
   wireguard?: NodeWireguard;
   streams?: ServedStreams;
   /**
@@ -4129,6 +4169,23 @@ export interface LocalNames {
   problem?: string;
 }
 /**
+ * What an ingress node reports while the cluster has a floating address.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "node_floating".
+ */
+export interface NodeFloating {
+  address: FloatingAddress;
+  /**
+   * `standby`: it can take the address over. `waiting`: it cannot do so now. `outside`: it has neither an interface in that subnet nor a `floating.command`.
+   */
+  state: 'holding' | 'standby' | 'waiting' | 'outside';
+  /**
+   * When this state began, by the agent's clock.
+   */
+  since: string;
+}
+/**
  * The node in the WireGuard mesh, as its agent reports.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -4300,6 +4357,7 @@ export interface Node {
   ingress_revision?: number;
   caddy?: NodeCaddy;
   local_names?: LocalNames;
+  floating?: NodeFloating;
   wireguard?: NodeWireguard;
   streams?: ServedStreams;
   /**

@@ -46,7 +46,8 @@ function serving() {
   const cluster = new ModelCluster();
   for (const id of ['n1', 'n2', 'n3']) cluster.addNode(id, { roles: ['ingress'] });
   cluster.addNode('worker');
-  const setMeta = (change: Partial<ClusterMeta>): void => cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), ...change });
+  const setMeta = (change: Partial<ClusterMeta>): void =>
+    cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), ...change });
   setMeta({ floating_address: address });
   const change = (id: string, fields: Partial<Node>): void => cluster.put('node', { ...(cluster.node(id) ?? assert.fail()), ...fields });
   const floatingOf = (id: string) => {

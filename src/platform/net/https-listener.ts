@@ -234,7 +234,13 @@ export function remoteOf(socket: Duplex): string {
   return (socket instanceof Socket && socket.remoteAddress) || 'unknown';
 }
 
-async function close(server: Server, sessions: Http2Sessions, graceMs: number, closeUpgraded: () => void, others: Iterable<Promise<void>>): Promise<void> {
+async function close(
+  server: Server,
+  sessions: Http2Sessions,
+  graceMs: number,
+  closeUpgraded: () => void,
+  others: Iterable<Promise<void>>,
+): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
   server.closeIdleConnections();
   sessions.close();

@@ -37,7 +37,10 @@ export async function fetchRoutes(context: OpContext, nodes: readonly Node[], fe
 }
 
 /** Sends a request without a route to the floating address. Undefined if no node reports that it holds it, or can. */
-export async function askFloatingAddress({ meta, nodes }: Pick<StoreFacts, 'meta' | 'nodes'>, fetchRoute: FetchRoute): Promise<RouteAnswer | undefined> {
+export async function askFloatingAddress(
+  { meta, nodes }: Pick<StoreFacts, 'meta' | 'nodes'>,
+  fetchRoute: FetchRoute,
+): Promise<RouteAnswer | undefined> {
   const address = isKnown(meta) ? floatingAddressOf(meta.value) : undefined;
   const able = isKnown(nodes) ? nodes.value.filter(({ floating }) => floating?.state === 'holding' || floating?.state === 'standby') : [];
   const port = able.map((node) => ingressPortsOf(node).plain).find((one) => one !== undefined);

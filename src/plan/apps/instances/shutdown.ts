@@ -27,7 +27,8 @@ export function planShutdown(snapshot: NodeSnapshot, work: readonly LocalInstanc
   const sidecars = [...(mesh.processes.known ? mesh.processes.value : [])].filter(([, { state }]) => state === 'running');
   const stops = sidecars.map(([process]): NodeAction => ({ kind: 'stop_sidecar', key: `process/${process}`, process, ...how }));
   const handOver = stepsOf(runs(keepalived?.process) ? [{ kind: 'stop_keepalived', key: keepalivedKey, ...how }] : []);
-  const ingress = handOver.actions.length > 0 ? handOver : stepsOf(runs(caddy.process) ? [{ kind: 'stop_caddy', key: 'caddy', ...how }] : []);
+  const ingress =
+    handOver.actions.length > 0 ? handOver : stepsOf(runs(caddy.process) ? [{ kind: 'stop_caddy', key: 'caddy', ...how }] : []);
   return { ingress, sidecars: ingress.actions.length === 0 && haveAppsEnded(snapshot, work) ? stepsOf(stops) : undefined };
 }
 

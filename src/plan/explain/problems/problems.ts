@@ -5,7 +5,15 @@ import { editCommand } from '#model/core/commands.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { byId, keyIdsOf, entryKindOf } from '#plan/core/entries.ts';
-import { certificateProblems, channelProblems, controllerProblems, dashboardProblems, floatingProblems, hostProblems, storeProblems } from './cluster.ts';
+import {
+  certificateProblems,
+  channelProblems,
+  controllerProblems,
+  dashboardProblems,
+  floatingProblems,
+  hostProblems,
+  storeProblems,
+} from './cluster.ts';
 import { bySeverity, type ClusterProblem, type ProblemFacts, clusterProblemOf, recordOfSubject } from './problem.ts';
 import {
   callProblems,

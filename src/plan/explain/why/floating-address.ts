@@ -17,5 +17,8 @@ export function explainFloating(why: Why, node?: Node): void {
   const { floating, node_id: id } = node;
   if (floating.state === 'outside') why.answer.actual.push('it has no interface in that subnet, and no floating.command');
   if (floating.state === 'waiting')
-    why.block(`node ${id}`, explain('floating_waiting', { address: state.address, node: id }), { since: floating.since, about: { node: id } });
+    why.block(`node ${id}`, explain('floating_waiting', { address: state.address, node: id }), {
+      since: floating.since,
+      about: { node: id },
+    });
 }

@@ -114,7 +114,8 @@ function blockDrain(why: Why, view: NodeView): void {
   const left = leftOnNodes(tables, new Set([view.id])).get(view.id) ?? [];
   const since = (view.entry?.record.conditions ?? []).find(({ type }) => type === 'draining')?.since;
   if (left.length === 0) {
-    if (view.entry && awaitsFloatingAddress(tables, view.entry.record)) why.follow('the drain is done', 'when another node holds the floating address');
+    if (view.entry && awaitsFloatingAddress(tables, view.entry.record))
+      why.follow('the drain is done', 'when another node holds the floating address');
     else if (!movesOf(tables).some(({ record }) => record.from === view.id && !hasEnded(record)))
       answer.actual.push(`drained: ${emptyText(tables, view.id)}`);
     return;

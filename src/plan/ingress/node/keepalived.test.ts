@@ -13,7 +13,11 @@ const started = { address, held: { address, device: 'eth0' } };
 const process = { known: true, value: { state: 'running' } } as const;
 const running: Partial<View> = { process, started, isFit: true };
 
-function stateOf(view: Partial<View> = {}, change: Partial<NonNullable<IngressTable['floating']>> = {}, listen = [':80', ':443']): NodeSnapshot {
+function stateOf(
+  view: Partial<View> = {},
+  change: Partial<NonNullable<IngressTable['floating']>> = {},
+  listen = [':80', ':443'],
+): NodeSnapshot {
   const { caddy } = nodeState();
   const table = { revision: 1, listen, routes: [], floating: { address, ip: '10.0.0.1', peers: ['10.0.0.2', '10.9.0.3'], ...change } };
   const keepalived: View = {

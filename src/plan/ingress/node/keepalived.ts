@@ -80,14 +80,19 @@ export function planKeepalived(snapshot: NodeSnapshot): Steps {
 }
 
 /** Returns why this node cannot hold the floating address until the operator acts. */
-export function keepalivedProblem(snapshot: NodeSnapshot): Reason<'floating_command_failed' | 'floating_failed' | 'floating_in_use'> | undefined {
+export function keepalivedProblem(
+  snapshot: NodeSnapshot,
+): Reason<'floating_command_failed' | 'floating_failed' | 'floating_in_use'> | undefined {
   const [desired, { keepalived, waits }] = [desiredOf(snapshot), snapshot];
   const address = snapshot.caddy.table?.floating?.address;
   if (!desired || 'outside' in desired || address === undefined || !keepalived?.process.known) return undefined;
   if ('problem' in desired) return reasonOf('floating_failed', { address, problem: desired.problem });
   const { failures = 0, state } = keepalived.process.value;
   const wait = state === 'running' ? undefined : waits.get(`${keepalivedKey}/${address}`);
-  if (wait) return wait.code === 'conflict' ? reasonOf('floating_in_use', { address }) : reasonOf('floating_failed', { address, problem: wait.message });
+  if (wait)
+    return wait.code === 'conflict'
+      ? reasonOf('floating_in_use', { address })
+      : reasonOf('floating_failed', { address, problem: wait.message });
   if (failures >= downAfterExits) return reasonOf('floating_failed', { address, problem: 'keepalived exits repeatedly' });
   return keepalived.failure === undefined ? undefined : reasonOf('floating_command_failed', { address, output: keepalived.failure });
 }

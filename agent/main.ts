@@ -47,6 +47,7 @@ import { createPacketFilter } from '#agent/network/firewall/nft.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { createProber } from '#agent/apps/health/probe.ts';
 import { findCaddyUid, prepareCaddyUser } from '#agent/ingress/user.ts';
+import { floatingNetwork } from '#agent/ingress/floating-network.ts';
 import { hostChecks } from '#agent/ingress/host-checks.ts';
 import { handOnWaiting } from '#agent/ingress/listeners.ts';
 import { LogFiles } from './processes/log-file.ts';
@@ -140,6 +141,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     prober: createProber(),
     reboot: rebootMachine,
     localNetwork,
+    floatingNetwork,
     wireguard: new Wireguard({ ...own, clock: systemClock, config, log, random: systemRandom, controllers }),
     ufw: isAgentUnit() ? new Ufw({ ...own, clock: systemClock, config, log, random: systemRandom, apiPort: api?.apiPort }) : undefined,
     ...(asking && { signer: createSigner(asking), controllers, askLogin: (request) => askLogin(asking, request) }),

@@ -104,6 +104,20 @@ const getsToken: Step = {
   },
 };
 
+const commanded: Partial<AgentConfig> = { floating: { command: ['move'] } };
+const withPeer = (bed: Bed, peer: string): Promise<void> => {
+  const floating = { address: 'shop.example', ip: '10.0.0.1', peers: [peer] };
+  return bed.put(keyOf(cluster, 'ingress', 'node-1'), { revision: 1, listen: [], routes: [], floating });
+};
+const keepalivedRuns = (bed: Bed): Promise<unknown> =>
+  bed.clock.until(() => bed.host.processes.running('keepalived') !== undefined, 60_000, 'keepalived to run');
+const floats = (bed: Bed): Promise<void> => withPeer(bed, '10.0.0.2').then(async () => void (await keepalivedRuns(bed)));
+async function startedOnce(bed: Bed): Promise<void> {
+  await bed.clock.advance(60_000);
+  await keepalivedRuns(bed);
+  assert.equal(bed.host.starts.filter(({ instance }) => instance === 'keepalived').length, 1);
+}
+
 /** The type requires every kind, so that no new one is forgotten. */
 const steps: Record<NodeActionKind, Step> = {
   ensure_network: comesUp,
@@ -279,6 +293,17 @@ const steps: Record<NodeActionKind, Step> = {
       const [current = ''] = files(bed, 'mesh/certs/web');
       assert.match(bed.host.files.read('/data/node-1/mtls-agent.d/web.toml') ?? '', new RegExp(current));
       await up(bed);
+    },
+  },
+  start_keepalived: { config: commanded, provoke: floats, after: startedOnce },
+  reload_keepalived: { config: commanded, before: floats, provoke: (bed) => withPeer(bed, '10.0.0.3'), after: startedOnce },
+  stop_keepalived: {
+    config: commanded,
+    before: floats,
+    provoke: unrouted,
+    after: async (bed) => {
+      await bed.clock.until(async () => (await bed.node()).floating === undefined, 60_000, 'the report');
+      assert.equal(bed.host.processes.running('keepalived'), undefined);
     },
   },
   start_caddy: { provoke: routed, after: served },

@@ -1,6 +1,7 @@
 // Everything that an agent uses outside itself, real or simulated.
 import type { LoginRequest } from '#api/protocol.ts';
 import type { NodeReport } from '#model/core/generated.ts';
+import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import type { NodeRange } from '#plan/core/node/network-view.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
 import type { FoundCopy } from '#plan/volumes/copy-ids.ts';
@@ -97,6 +98,8 @@ export interface AgentInterfaces extends BasePorts {
   hosts?: HostChecks;
   /** For the `.local` names of routes. */
   localNetwork?: LocalNetwork;
+  /** Absent if the agent has no machine of its own. */
+  floatingNetwork?: FloatingNetwork;
   /** The uid of `caddy.user`; undefined if the machine has no such user. Absent if caddy.mode is off. */
   findCaddyUid?: () => Promise<number | undefined>;
   /** Prepares the next start of a managed Caddy as another user than the agent's; absent if the agent can't change users. */
@@ -137,6 +140,15 @@ export interface WireguardPart extends Part {
   report(): NodeReport['wireguard'];
   /** Sets the function to call when one of these results has changed. */
   onChange(listener: () => void): void;
+}
+
+/** What the agent itself does with the address that keepalived holds. */
+export interface FloatingNetwork {
+  has(held: KeepalivedConfig['held']): Promise<boolean>;
+  /** Does nothing if the machine lacks it. */
+  remove(held: KeepalivedConfig['held']): Promise<void>;
+  /** Checks whether this machine or another device has it. Takes some seconds. */
+  isInUse(held: KeepalivedConfig['held']): Promise<boolean>;
 }
 
 /** No call rejects. */

@@ -1,14 +1,11 @@
 // Observes, starts and stops the keepalived of this node. src/plan/ingress/node/keepalived.ts decides.
 // Guarantees: does nothing on a node without a floating address. keepalived outlives the agent. The address of a killed keepalived is
 // removed before the next start, and with a stop.
-import { createSocket } from 'node:dgram';
 import { PhotonError } from '#model/core/errors.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { KeepalivedConfig, KeepalivedView } from '#plan/core/node/keepalived-view.ts';
-import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { ObservedProcess, Timer } from '#platform/ports.ts';
-import { runProgram } from '#platform/system/exec.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { hasJoined } from '#agent/certificates/node-certificate.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
@@ -19,7 +16,7 @@ import { keepalivedConf, keepalivedScript } from './keepalived-files.ts';
 
 export const keepalivedProcess = 'keepalived';
 
-interface Options extends Pick<AgentInterfaces, 'clock' | 'files' | 'localNetwork' | 'processes'> {
+interface Options extends Pick<AgentInterfaces, 'clock' | 'files' | 'floatingNetwork' | 'localNetwork' | 'processes'> {
   config: AgentConfig;
   onChange: () => void;
 }
@@ -36,8 +33,6 @@ const lookEveryMs = 500;
 const networksEveryMs = 5000;
 /** Longer than the agent of a removed peer needs to stop its keepalived. */
 const keepPeersMs = 60_000;
-/** The kernel sends an ARP request each second. */
-const arpPatienceMs = 2500;
 const stopS = 5;
 
 function startedFor(process: ObservedProcess | undefined): KeepalivedView['started'] {
@@ -82,10 +77,10 @@ export class Keepalived implements Part {
 
   /** With `checksAddress`, throws `conflict` if a device has the address. */
   async run(config: KeepalivedConfig, checksAddress: boolean): Promise<void> {
-    const { files, processes } = this.#options;
+    const { files, floatingNetwork, processes } = this.#options;
     const directory = this.#directory;
     await this.#release();
-    if (checksAddress && (await this.#isInUse(config.held))) throw new PhotonError('conflict', `${config.address} is in use`);
+    if (checksAddress && (await floatingNetwork?.isInUse(config.held))) throw new PhotonError('conflict', `${config.address} is in use`);
     // With the pid files of an earlier boot, keepalived may refuse to start.
     await files.remove(directory);
     await this.#write(config);
@@ -127,19 +122,7 @@ export class Keepalived implements Part {
   async #release(): Promise<void> {
     const process = (await this.#options.processes.list()).find(({ name }) => name === keepalivedProcess);
     const held = startedFor(process)?.held;
-    if (held && !process?.isOfLastBoot && (await isOnInterface(held)))
-      await runProgram('ip', ['address', 'delete', `${held.address}/32`, 'dev', held.device]);
-  }
-
-  /** Asks by ARP, which a device answers also behind its firewall. */
-  async #isInUse({ address, device }: KeepalivedConfig['held']): Promise<boolean> {
-    if (await isOwnAddress(address)) return true;
-    const neighbour = (verb: string): Promise<string> => runProgram('ip', ['neighbour', verb, 'to', address, 'dev', device]);
-    await neighbour('flush');
-    const socket = createSocket('udp4').on('error', () => undefined);
-    socket.send('', 9, address, () => socket.close());
-    await this.#options.clock.sleep(arpPatienceMs);
-    return (await neighbour('show')).includes('lladdr');
+    if (held && !process?.isOfLastBoot) await this.#options.floatingNetwork?.remove(held);
   }
 
   async #watch(): Promise<void> {
@@ -148,7 +131,7 @@ export class Keepalived implements Part {
   }
 
   async #look({ floating, hasIdentity, process }: Known): Promise<KeepalivedView> {
-    const { clock, config, files, localNetwork } = this.#options;
+    const { clock, config, files, floatingNetwork, localNetwork } = this.#options;
     const nowMs = clock.monotonic();
     const peers = floating?.peers ?? [];
     for (const peer of peers) this.#peers.set(peer, nowMs);
@@ -167,15 +150,10 @@ export class Keepalived implements Part {
       isRefused: !hasIdentity || this.#isRefused === true,
       started,
       loaded: this.#loaded,
-      hasAddress: started !== undefined && (await isOwnAddress(started.held.address)),
+      hasAddress: started !== undefined && (await floatingNetwork?.has(started.held)) === true,
       isFit: state === 'MASTER\n' || state === 'BACKUP\n',
       isMoved: moved !== undefined,
       failure: failed?.trim().replaceAll(/\s+/g, ' ').slice(-300),
     };
   }
-}
-
-async function isOnInterface({ address, device }: KeepalivedConfig['held']): Promise<boolean> {
-  const shown = await runProgram('ip', ['-oneline', 'address', 'show', 'to', `${address}/32`]);
-  return shown.split('\n').some((line) => line.includes(` ${device} `) && line.includes(` ${address}/32 `));
 }

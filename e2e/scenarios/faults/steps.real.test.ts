@@ -94,6 +94,10 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   remove_secrets: 'simulated',
   // Needs a Caddy that the agent has not started.
   remove_routes: 'simulated',
+  // They change the machine itself: e2e/machines/floating-address.real.test.ts.
+  start_keepalived: 'simulated',
+  reload_keepalived: 'simulated',
+  stop_keepalived: 'simulated',
 };
 
 const kindsOf = (where: 'up' | 'down' | 'test'): NodeActionKind[] =>

@@ -37,7 +37,7 @@ test('no holder is a problem, unless a node whose agent is absent may hold the a
 });
 
 test('an address that clients cannot reach is invalid', () => {
-  const isValid = (text: string): boolean => validateRecord('cluster', { ...meta, floating_address: text }).ok;
+  const isValid = (text: string): boolean => validateRecord('cluster', { ...meta, floating_address: text }, { unknownFields: 'keep' }).ok;
   const invalid = ['127.0.0.1', '224.0.0.18', '10.211.0.5', '10.0.0.256', '10.0.0', '10.0.0.5/24', 'fd00::1', '*.a.example', 'a b.example'];
   assert.deepEqual([address, 'shop.example', ...invalid].filter(isValid), [address, 'shop.example']);
 });

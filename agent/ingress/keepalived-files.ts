@@ -12,8 +12,9 @@ const usualPriority = 150;
 
 /** Returns the configuration. `script`: the path of the text of `keepalivedScript`. */
 export function keepalivedConf(config: KeepalivedConfig, script: string): string {
-  const { address, command, controllerPort, held, ip, isDraining, peers } = config;
-  const run = (step: string): string => `"/bin/bash '${script}' ${step}"`;
+  const { address, command, controllerPort, device, held, ip, isDraining, peers } = config;
+  // keepalived refuses a path through a symlink, such as /bin.
+  const run = (step: string): string => `"/usr/bin/env bash '${script}' ${step}"`;
   const checks = [
     // Without a weight, a failure releases the address in any case.
     { name: 'answers', weight: 0, fall: 2, rise: 2 },
@@ -38,6 +39,7 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
     ),
     ...block('vrrp_instance photoncloud', [
       'state BACKUP',
+      `interface ${device}`,
       `virtual_router_id ${(Number.parseInt(sha256Hex(address).slice(0, 4), 16) % 255) + 1}`,
       `priority ${usualPriority + (isDraining ? weights.draining : 0)}`,
       'advert_int 0.3',

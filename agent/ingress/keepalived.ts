@@ -137,15 +137,17 @@ export class Keepalived implements Part {
     for (const peer of peers) this.#peers.set(peer, nowMs);
     for (const [peer, atMs] of this.#peers) if (nowMs - atMs >= keepPeersMs) this.#peers.delete(peer);
     if (!this.#networks || nowMs - this.#networks.atMs >= networksEveryMs) {
-      const all = ((await localNetwork?.interfaces()) ?? []).filter(({ isEthernet }) => isEthernet);
-      this.#networks = { found: all.flatMap(({ cidrs, name: device }) => cidrs.map((cidr) => ({ device, cidr }))), atMs: nowMs };
+      const all = (await localNetwork?.interfaces()) ?? [];
+      this.#networks = {
+        found: all.flatMap(({ cidrs, isEthernet, name }) => cidrs.map((cidr) => ({ device: name, cidr, isEthernet }))),
+        atMs: nowMs,
+      };
     }
     const [state, moved, failed] = await Promise.all(['state', 'moved', 'failed'].map((name) => files.read(`${this.#directory}/${name}`)));
     const started = startedFor(process);
     return {
       command: config.floating?.command,
-      // The held address comes and goes, and is no network.
-      networks: this.#networks.found.filter(({ cidr }) => !cidr.endsWith('/32')),
+      networks: this.#networks.found,
       leftPeers: [...this.#peers.keys()].filter((peer) => !peers.includes(peer)),
       isRefused: !hasIdentity || this.#isRefused === true,
       started,

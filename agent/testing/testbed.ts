@@ -185,6 +185,12 @@ export class Bed {
         engineDisk: () => Promise.resolve(this.engineDisk),
         openHandlers: this.openHandlers,
         reboot: async () => void this.reboots.push(this.host.bootId),
+        localNetwork: {
+          interfaces: () =>
+            Promise.resolve([{ name: 'eth0', cidrs: ['10.0.0.1/24'], isEthernet: true, hasCard: true, hasDefaultRoute: true }]),
+          hasAvahi: () => Promise.resolve(false),
+          open: () => Promise.reject(new Error('this machine announces no names')),
+        },
         environment: {},
       },
       config,

@@ -5,8 +5,9 @@ export interface KeepalivedConfig {
   address: string;
   /** What keepalived adds to an interface while this node is the holder. */
   held: { address: string; device: string };
-  /** This node's address for VRRP. */
+  /** This node's address for VRRP, and its interface. */
   ip: string;
+  device: string;
   /** `isNeighbour`: no router is between the two nodes. */
   peers: readonly { address: string; isNeighbour: boolean }[];
   caddyPort: number;
@@ -21,7 +22,7 @@ export interface KeepalivedView {
   /** `floating.command` of the agent's configuration. */
   command: readonly string[] | undefined;
   /** The IPv4 addresses of the interfaces that lead to other machines, such as `10.0.0.1/24`. */
-  networks: readonly { device: string; cidr: string }[];
+  networks: readonly { device: string; cidr: string; isEthernet: boolean }[];
   /** Peers that the ingress record had a moment ago. Their keepalived would take the address if it received no more advertisements. */
   leftPeers: readonly string[];
   /** Controllers refuse the node's certificate, so the other nodes may have dropped it. */

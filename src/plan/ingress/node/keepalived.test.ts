@@ -23,7 +23,7 @@ function stateOf(
   const keepalived: View = {
     process: caddy.process,
     command: undefined,
-    networks: [{ device: 'eth0', cidr: '10.0.0.1/24' }],
+    networks: [{ device: 'eth0', cidr: '10.0.0.1/24', isEthernet: true }],
     leftPeers: [],
     isRefused: false,
     started: undefined,
@@ -94,7 +94,10 @@ test('a node reports that it holds the address only if the machine has it, and i
 });
 
 test('in a shutdown, Caddy stops only after keepalived', () => {
-  const stops = (view: Partial<View>): string[] => planNode({ ...stateOf(view), isShuttingDown: true }).actions.map(({ kind }) => kind);
+  const stops = (view: Partial<View>): string[] =>
+    planNode({ ...stateOf(view), isShuttingDown: true })
+      .actions.map(({ kind }) => kind)
+      .filter((kind) => kind.startsWith('stop'));
   assert.deepEqual(stops(running), ['stop_keepalived']);
   assert.deepEqual(stops({}), ['stop_caddy']);
 });

@@ -41,16 +41,17 @@ function desiredOf({ caddy, keepalived }: NodeSnapshot): Desired | undefined {
   if (!table?.floating || !keepalived || keepalived.isRefused || caddy.mode === 'off') return undefined;
   const { address, controller_port: controllerPort, ip, is_draining: isDraining = false } = table.floating;
   const { command, leftPeers, networks } = keepalived;
-  const lan = command ? undefined : networks.find(({ cidr }) => isHostIn(address, cidr));
+  const lan = command ? undefined : networks.find(({ cidr, isEthernet }) => isEthernet && isHostIn(address, cidr));
   if (!command && !lan) return { outside: true };
   const caddyPort = plainPortOf(caddyAddressesOf(table, caddy));
   if (caddyPort === undefined) return { problem: 'caddy.listen has no port for plain HTTP at all addresses, such as :80' };
-  if (ip.includes(':')) return { problem: `VRRP needs IPv4, and the node has the address ${ip}` };
+  const device = networks.find(({ cidr }) => cidr.startsWith(`${ip}/`))?.device;
+  if (device === undefined) return { problem: `VRRP needs the node's address, ${ip}, as an IPv4 address of a connected interface` };
   const peers = [...new Set([...table.floating.peers, ...leftPeers])]
     .filter((peer) => peer !== ip && !peer.includes(':'))
     .map((peer) => ({ address: peer, isNeighbour: lan !== undefined && [ip, peer].every((one) => isHostIn(one, lan.cidr)) }));
   const held = lan ? { address, device: lan.device } : marker;
-  return { config: { address, held, ip, peers, caddyPort, controllerPort, isDraining, command } };
+  return { config: { address, held, ip, device, peers, caddyPort, controllerPort, isDraining, command } };
 }
 
 /** Plans the next step towards the desired keepalived of this node. */

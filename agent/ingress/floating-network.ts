@@ -11,7 +11,9 @@ const arpPatienceMs = 2500;
 export const floatingNetwork: FloatingNetwork = {
   has: ({ address }) => isOwnAddress(address),
   async remove({ address, device }) {
-    if (await isOwnAddress(address)) await runProgram('ip', ['address', 'flush', 'to', `${address}/32`, 'dev', device]);
+    // With another prefix, it would be the machine's own.
+    if ((await runProgram('ip', ['-oneline', 'address', 'show', 'to', address])).includes(` ${address}/32 `))
+      await runProgram('ip', ['address', 'delete', `${address}/32`, 'dev', device]);
   },
   // A device answers ARP also behind its firewall.
   async isInUse({ address, device }) {

@@ -1,4 +1,4 @@
-// Renders the configuration of keepalived, and the script that it runs. Neither needs the agent (ADR 31).
+// Renders the configuration of keepalived, and the script that it runs. Neither needs the agent (ADR 35).
 // Guarantees: all nodes have the same priority while nothing is wrong, so a node that returns takes nothing over.
 import { sha256Hex } from '#model/core/digest.ts';
 import { noRoute, routeErrorHeader } from '#model/ingress/route-options.ts';
@@ -6,13 +6,13 @@ import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import { unroutedHost } from '#plan/explain/doctor/ingress.ts';
 import { commandLine } from '#agent/processes/command-line.ts';
 
-/** Each outweighs all before it. A node keeps the address in spite of them, unless another one is better. */
-const weights = { controller: 10, draining: -20, moves: -40, receives: -80 };
-const usualPriority = 150;
+/** A node keeps the address in spite of these, unless another one is better. */
+const weights = { controller: 10, draining: -20, sidecar: -40, moves: -40, receives: -80 };
+const usualPriority = 200;
 
 /** Returns the configuration. `script`: the path of the text of `keepalivedScript`. */
 export function keepalivedConf(config: KeepalivedConfig, script: string): string {
-  const { address, command, controllerPort, device, held, ip, isDraining, peers } = config;
+  const { address, command, controllerPort, device, held, ip, isDraining, peers, sidecarPort } = config;
   // keepalived refuses a path through a symlink, such as /bin.
   const run = (step: string): string => `"/usr/bin/env bash '${script}' ${step}"`;
   const checks = [
@@ -20,6 +20,7 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
     { name: 'answers', weight: 0, fall: 2, rise: 2 },
     // VRRP alone leaves the address with a node that sends, but receives nothing.
     ...(peers.length > 0 ? [{ name: 'receives', weight: weights.receives, fall: 2, rise: 1 }] : []),
+    ...(sidecarPort === undefined ? [] : [{ name: 'sidecar', weight: weights.sidecar, fall: 5, rise: 1 }]),
     // A restart of the controller moves nothing.
     ...(controllerPort === undefined ? [] : [{ name: 'controller', weight: weights.controller, fall: 10, rise: 10 }]),
     ...(command ? [{ name: 'moves', weight: weights.moves, fall: 1, rise: 1 }] : []),
@@ -55,14 +56,14 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
         checks.map(({ name }) => name),
       ),
       `notify ${run('changed')}`,
-      ...(command ? [`notify_master_rx_lower_pri ${run('contested')}`] : []),
+      ...(command ? [`notify_master_rx_lower_pri ${run('contest')}`] : []),
     ]),
     '',
   ].join('\n');
 }
 
 /** Returns the script. In its directory, it keeps keepalived's `state`, and the result of the command as `moved` or `failed`. */
-export function keepalivedScript({ address, caddyPort, command, controllerPort, peers }: KeepalivedConfig): string {
+export function keepalivedScript({ address, caddyPort, command, controllerPort, held, peers, sidecarPort }: KeepalivedConfig): string {
   return `cd "\${0%/*}" || exit
 export LC_ALL=C
 peers=(${commandLine(peers.map((peer) => peer.address))})
@@ -81,31 +82,44 @@ receives() {
   return 1
 }
 
-controller() { [[ $(ss -Hltn 'sport = :${controllerPort ?? 0}') ]]; }
-
+listens() { [[ $(ss -Hltn "sport = :$1") ]]; }
+controller() { listens ${controllerPort ?? 0}; }
+sidecar() { listens ${sidecarPort ?? 0}; }
 moves() { [[ ! -e failed || $(find failed -mmin +1) ]]; }
 
 move() {
-  while [[ $(<state) == MASTER ]]; do
-    # Of three or more nodes, the one that reaches no other is cut off, and must not attract the clients.
-    if ((\${#peers[@]} < 2)) || receives; then
-      FLOATING_ADDRESS=${address} timeout -k 5 60 "\${command[@]}" >output 2>&1 9>&- && rm -f failed && touch moved && return
-      echo "(exit code $?)" >>output
-      mv output failed
-      rm -f moved
+  # Of three or more nodes, the one that reaches no other is cut off, and must not attract the clients.
+  ((\${#peers[@]} < 2)) || receives || return
+  FLOATING_ADDRESS=${address} timeout -k 5 60 "\${command[@]}" >output 2>&1 && rm -f failed && touch moved && return
+  echo "(exit code $?)" >>output
+  mv output failed
+  rm -f moved
+}
+
+# The command runs once more when that of the previous holder must have ended. Each run reads this file again.
+hold() {
+  while [[ $(ip -oneline address show to ${held.address}) ]]; do
+    if [[ ! -e moved || -e contested ]]; then
+      rm -f contested
+      again=$((SECONDS + 70))
+      bash "$0" move
+      sleep 5
+    elif ((again > 0 && SECONDS >= again)); then
+      again=0
+      bash "$0" move
     fi
-    sleep 3
-  done
+    sleep 1
+  done 9>&-
 }
 
 changed() {
   rm -f moved
   echo "$3" >state.$$ && mv state.$$ state
-  [[ $3 != MASTER || \${#command[@]} == 0 ]] || { flock 9 && move; } 9>lock
+  [[ $3 != MASTER || \${#command[@]} == 0 ]] || { flock 9 && hold; } 9>lock
 }
 
 # Another node has acted as the holder too, and may have moved the address.
-contested() { flock -n 9 && move && sleep 10; } 9>lock
+contest() { touch contested; }
 
 "$@"
 `;

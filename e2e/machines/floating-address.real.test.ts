@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { type HostNet, inNet } from '#e2e/harness/net.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { serviceOf } from '#e2e/scenarios/support.ts';
@@ -82,12 +83,11 @@ after(() => cluster?.stop());
 test('no node takes the address of a node, of another device, or of another subnet', async () => {
   await setAddress('192.0.2.7');
   await says('problems', /192\.0\.2\.7: it is in no subnet of an ingress node/);
-  for (const used of [two.ip, client.ip]) {
-    await setAddress(used);
-    for (const { name } of cluster.machines)
-      await says(`why node/${name}`, new RegExp(`does not take the floating address ${used}: it is in use`));
-    assert.deepEqual(await machinesWith(used, cluster.machines), used === two.ip ? [two] : []);
-  }
+  await setAddress(two.ip);
+  await says('problems', /it is the own address of node-2/);
+  await setAddress(client.ip);
+  for (const { name } of cluster.machines) await says(`why node/${name}`, /does not take the floating address .* it is in use/);
+  assert.deepEqual(await machinesWith(client.ip, cluster.machines), []);
   assert.equal((await cluster.admin.ctl(['doctor', 'ingress'])).code, 1);
 });
 
@@ -132,6 +132,15 @@ test('a node whose Caddy does not answer releases the address', async () => {
   await heldByOneOf([one], [two, three]);
 });
 
+test('a holder whose sidecar is gone gives way, also without its agent', async () => {
+  await one.must(
+    'systemctl stop photoncloud-agent; kill -KILL -- -$(grep -oP \'"pid":\\K\\d+\' /var/lib/photoncloud/processes/mesh-agent.json)',
+  );
+  await heldByOneOf([two, three], [one]);
+  await one.must('systemctl start photoncloud-agent');
+  await heldByOneOf([one], [two, three]);
+});
+
 test('a drain is done only after the address has moved', async () => {
   await one.must('photoncloud-ctl scale web=2');
   await one.must(`photoncloud-ctl node drain node-1 ${wait}`);
@@ -152,7 +161,13 @@ test('if the holder only sends, or only receives, another node serves the client
 });
 
 test('if a firewall drops VRRP, the two holders are a problem', async () => {
-  await dropping(two, 'input', 'meta l4proto 112', () => says('problems', /node-1 and node-2 each hold the floating address/));
+  await dropping(two, 'input', 'meta l4proto 112', async () => {
+    await waitFor('a second holder', async () => (await machinesWith(address, [one, two])).length === 2);
+    // It is the time for which the earlier holder may be dead. The nodes keep their long leases.
+    await setTimings(cluster.admin.ctl, { lease_s: 2 });
+    await says('problems', /node-1 and node-2 each hold the floating address/);
+    await setTimings(cluster.admin.ctl, { lease_s: longLeaseS });
+  });
   await heldByOneOf([one], [two, three]);
   assert.equal(await settledHolder(cluster.admin, 2), 'node-1');
 });
@@ -194,10 +209,10 @@ test('with a command, the holder runs it, and one whose command fails gives way'
   await says('why node/node-1', /could not move shop\.example to this node: no token \(exit code 3\)/);
   await says('problems', /no node reports that it holds/);
   await cluster.configureAgent(two, { floating: { command } });
-  assert.equal(await settledHolder(cluster.admin, 0), 'node-2');
+  assert.equal(await settledHolder(cluster.admin, 1), 'node-2');
   assert.equal(await two.read('/root/moved'), 'shop.example\n');
   await one.must('rm /root/broken; systemctl restart photoncloud-agent');
-  assert.equal(await settledHolder(cluster.admin, 1), 'node-2');
+  await waitFor('the problem to end', async () => !(await cluster.admin.ctl(['problems'])).stdout.includes('no token'));
   await two.must('systemctl stop photoncloud-agent; kill -STOP $(pgrep -x caddy)');
   await waitFor('the command on the other node', async () => (await one.read('/root/moved')) === 'shop.example\n');
   await two.must('kill -CONT $(pgrep -x caddy); systemctl start photoncloud-agent');

@@ -18,7 +18,7 @@ import { renewalAt } from '#plan/certificates/lifetime.ts';
 const most = 2048;
 const renewalRetryMs = 60_000;
 /** Node.js cannot listen at an address before the machine has it. */
-const floatingRetryMs = 250;
+const floatingRetryMs = 500;
 
 export interface ListenerOptions extends BasePorts {
   /** `host:port`; port 0 lets the kernel choose. */

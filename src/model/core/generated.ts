@@ -4177,9 +4177,9 @@ export interface LocalNames {
 export interface NodeFloating {
   address: FloatingAddress;
   /**
-   * `standby`: it can take the address over. `waiting`: it cannot do so now. `outside`: it has neither an interface in that subnet nor a `floating.command`.
+   * `moving`: its `floating.command` has not succeeded yet. `standby`: it can take the address over. `waiting`: it cannot do so now. `outside`: it has neither an interface in that subnet nor a `floating.command`.
    */
-  state: 'holding' | 'standby' | 'waiting' | 'outside';
+  state: 'holding' | 'moving' | 'standby' | 'waiting' | 'outside';
   /**
    * When this state began, by the agent's clock.
    */

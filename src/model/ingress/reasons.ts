@@ -187,6 +187,12 @@ export const ingressReasons = {
     `choose a free address of their subnet: ${editCommand('cluster')}. Without a shared LAN, set floating.command in the configuration of their agents`,
     'critical',
   ),
+  floating_of_node: row(
+    { address: 'text', node: 'text' },
+    ({ address, node }) => `no node takes the floating address ${address}: it is the own address of ${node}`,
+    `choose a free address: ${editCommand('cluster')}`,
+    'critical',
+  ),
   floating_split: row(
     { address: 'text', nodes: 'texts' },
     ({ address, nodes }) => `${nodes.join(' and ')} each hold the floating address ${address}, so clients lose connections`,

@@ -10,28 +10,28 @@ const address = '10.0.0.100';
 type State = NonNullable<Node['floating']>['state'];
 
 const meta: ClusterMeta = { cluster_id: 'c', environment: 'dev', created_at: timestamp(0), floating_address: address };
-const reporting = (state: State, sinceS = 0, heartbeatS = sinceS): Partial<Node> => ({
-  floating: { address, state, since: timestamp(sinceS * 1000) },
-  last_heartbeat: timestamp(heartbeatS * 1000),
-});
+const reporting = (state: State, sinceS = 0): Partial<Node> => ({ floating: { address, state, since: timestamp(sinceS * 1000) } });
 
-/** The holders and the problem, for nodes named by their index. */
+/** The holders and the problem, at second 100, for nodes named by their index. */
 function seen(reports: readonly Partial<Node>[], absent: readonly string[] = []): unknown {
   const nodes = reports.map((report, at) => ({ node_id: `n${at}`, ip: `10.0.0.${at + 1}`, ...report }));
   const alive = { has: (id: string) => !absent.includes(id) };
-  const state = floatingStateOf(meta, nodes, alive) ?? assert.fail();
+  const state = floatingStateOf(meta, nodes, alive, 100_000) ?? assert.fail();
   return [state.holders, floatingProblemOf(state, nodes, alive)?.code];
 }
 
-test('two holders are a problem only once the earlier one has reported again', () => {
-  assert.deepEqual(seen([reporting('holding', 0, 50), reporting('holding', 60)]), [['n1'], undefined]);
-  assert.deepEqual(seen([reporting('holding', 0, 80), reporting('holding', 60)]), [['n0', 'n1'], 'floating_split']);
+test('two holders are a problem only once the lease of a dead one would have ended', () => {
+  assert.deepEqual(seen([reporting('holding'), reporting('holding', 90)]), [['n1'], undefined]);
+  for (const sinceS of [60, 9000])
+    assert.deepEqual(seen([reporting('holding'), reporting('holding', sinceS)]), [['n0', 'n1'], 'floating_split']);
 });
 
 test('no holder is a problem, unless a node whose agent is absent may hold the address', () => {
   assert.deepEqual(seen([reporting('holding'), reporting('standby')], ['n0']), [[], undefined]);
   assert.deepEqual(seen([reporting('holding'), reporting('waiting')], ['n0']), [[], 'floating_unheld']);
   assert.deepEqual(seen([reporting('standby'), reporting('standby')]), [[], 'floating_unheld']);
+  assert.deepEqual(seen([reporting('holding'), reporting('moving'), reporting('standby')], ['n0']), [[], 'floating_unheld']);
+  assert.deepEqual(seen([{ ip: address }]), [[], 'floating_of_node']);
   assert.deepEqual(seen([reporting('outside'), {}]), [[], 'floating_outside']);
   assert.deepEqual(seen([{ floating: { address: '10.0.0.99', state: 'holding', since: timestamp(0) } }]), [[], 'floating_unheld']);
 });
@@ -72,6 +72,13 @@ test('the peers are the verified ingress nodes, whatever their health, and a dri
   assert.equal(floatingOf('n1'), undefined);
 });
 
+test('no node takes the own address of another one, even if that is off', () => {
+  const { cluster, floatingOf, ipOf, setMeta } = serving();
+  cluster.die('worker');
+  setMeta({ floating_address: ipOf('worker') });
+  assert.equal(floatingOf('n1'), undefined);
+});
+
 test('an address stays claimed once a node has held it, and another one is checked again', () => {
   const { change, floatingOf, setMeta } = serving();
   change('n2', reporting('holding'));
@@ -92,6 +99,8 @@ test('a drain waits until another node holds the address, unless no other can', 
   assert.equal(drainAfter('n1', { ...reporting('holding'), intent: 'draining' }), 'done');
   assert.equal(floatingOf('n1')?.is_draining, true);
   assert.equal(drainAfter('n2', reporting('standby')), 'floating_not_moved');
+  assert.equal(drainAfter('n2', reporting('holding', 4)), 'floating_not_moved');
+  change('n2', reporting('moving', 5));
   assert.equal(drainAfter('n1', reporting('standby', 5)), 'floating_not_moved');
   assert.equal(drainAfter('n2', reporting('holding', 6)), 'done');
 });

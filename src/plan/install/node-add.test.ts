@@ -14,6 +14,7 @@ const debian = {
   restic: 'yes',
   rclone: 'yes',
   sqlite3: 'yes',
+  keepalived: 'yes',
   ip: 'yes',
 };
 
@@ -25,11 +26,15 @@ function read(changed: Record<string, string | undefined> = {}, isIngress = fals
 test('a machine lacks Caddy only as an ingress node, and its texts cannot change the terminal', () => {
   assert.deepEqual(read().missing, ['nftables', 'docker.io']);
   const { arch, missing, system } = read({ nft: 'yes', dockerd: 'yes', system: 'a\u001b[2Jb' }, true);
-  assert.deepEqual([arch, missing, system], ['arm64', ['caddy', 'keepalived'], 'a[2Jb']);
+  assert.deepEqual([arch, missing, system], ['arm64', ['caddy'], 'a[2Jb']);
 });
 
 test('a machine with Podman gets no Docker', () => {
   assert.deepEqual(read({ podman: 'yes' }).missing, ['nftables']);
+});
+
+test('every machine gets keepalived, and stays a node if that fails', () => {
+  assert.match(packagesScript(read({ keepalived: undefined })), /keepalived 2>&1\) \|\| echo "WARN could not install keepalived/);
 });
 
 test('a machine that cannot become a node is refused with the reason', () => {

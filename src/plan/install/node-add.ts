@@ -9,7 +9,7 @@ import { nodeIdOf } from '#plan/nodes/join-admission.ts';
 /** The Debian packages that a node needs, by a command of each. */
 const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };
 const forBackups = 'backups need';
-/** A node runs without them. It may become a controller later, and its cluster may get a floating address. */
+/** A node runs without them. It may become a controller or an ingress node later. */
 const optionalPackages = { restic: forBackups, rclone: forBackups, sqlite3: forBackups, keepalived: 'a floating address needs' };
 const largestSkewS = 30;
 
@@ -52,7 +52,7 @@ export function readRemote(
   // Beside a snap, the package of Docker would take its socket. `machine prepare` says what to do.
   const isNeeded: Record<string, boolean> = {
     caddy: isIngress,
-    keepalived: isIngress,
+
     wg: isInMesh,
     dockerd: !said.has('podman') && !said.has('snap'),
   };
@@ -62,7 +62,7 @@ export function readRemote(
       `it has no apt, and lacks ${missing.join(', ')}`,
       'Install them with its package manager, then run the command again',
     );
-  if (said.has('apt-get')) missing.push(...Object.keys(optionalPackages).filter((name) => !said.has(name) && isNeeded[name] !== false));
+  if (said.has('apt-get')) missing.push(...Object.keys(optionalPackages).filter((name) => !said.has(name)));
   const installed = said.has('node') && { installed: { nodeId: text('node'), releaseId: text('release') } };
   return {
     system: text('system'),

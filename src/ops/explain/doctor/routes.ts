@@ -15,6 +15,7 @@ import {
 } from '#plan/explain/doctor/ingress.ts';
 import type { StoreFacts } from '#plan/explain/doctor/facts.ts';
 import { isKnown } from '#plan/core/finding.ts';
+import { mayHold } from '#plan/ingress/floating-address.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readRecord } from '#ops/store/read.ts';
 
@@ -42,7 +43,7 @@ export async function askFloatingAddress(
   fetchRoute: FetchRoute,
 ): Promise<RouteAnswer | undefined> {
   const address = isKnown(meta) ? floatingAddressOf(meta.value) : undefined;
-  const able = isKnown(nodes) ? nodes.value.filter(({ floating }) => floating?.state === 'holding' || floating?.state === 'standby') : [];
+  const able = isKnown(nodes) ? nodes.value.filter(mayHold) : [];
   const port = able.map((node) => ingressPortsOf(node).plain).find((one) => one !== undefined);
   if (address === undefined || port === undefined) return undefined;
   return fetchRoute({ address, port, isSecure: false, host: unroutedHost, path: '/' });

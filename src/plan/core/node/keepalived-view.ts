@@ -11,6 +11,8 @@ export interface KeepalivedConfig {
   /** `isNeighbour`: no router is between the two nodes. */
   peers: readonly { address: string; isNeighbour: boolean }[];
   caddyPort: number;
+  /** One of those to which Caddy passes requests; absent without routes. */
+  sidecarPort: number | undefined;
   /** Absent unless this is the machine of a controller. */
   controllerPort: number | undefined;
   isDraining: boolean;

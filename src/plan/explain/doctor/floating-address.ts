@@ -10,9 +10,9 @@ import { isUnrouted, type RouteAnswer } from './ingress.ts';
 const check = 'floating_address';
 
 /** Returns no finding if the cluster has no floating address. The check of the routes reports records that are unknown. */
-export function checkFloatingAddress({ floatingAnswer: answer, store: { alive, meta, nodes } }: DoctorFacts): Finding[] {
+export function checkFloatingAddress({ floatingAnswer: answer, nowMs, store: { alive, meta, nodes } }: DoctorFacts): Finding[] {
   if (!isKnown(meta) || !isKnown(nodes) || !isKnown(alive)) return [];
-  const state = floatingStateOf(meta.value, nodes.value, alive.value);
+  const state = floatingStateOf(meta.value, nodes.value, alive.value, nowMs);
   if (!state) return [];
   const { address } = state;
   const problem = floatingProblemOf(state, nodes.value, alive.value);

@@ -103,9 +103,9 @@ export function dashboardProblems({ all }: ProblemFacts): ClusterProblem[] {
 }
 
 /** Finds a floating address without a holder, or with several. */
-export function floatingProblems({ all }: ProblemFacts): ClusterProblem[] {
+export function floatingProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const [nodes, alive] = [validRecordsOf(all, 'node'), byId(all, 'liveness')];
-  const state = floatingStateOf(validRecordsOf(all, 'cluster')[0], nodes, alive);
+  const state = floatingStateOf(validRecordsOf(all, 'cluster')[0], nodes, alive, nowMs);
   const problem = state && floatingProblemOf(state, nodes, alive);
   return problem ? [clusterProblemOf('cluster', explainReason(problem))] : [];
 }

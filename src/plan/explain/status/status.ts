@@ -46,7 +46,7 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
     format: misfit?.details.format ?? (meta ? (meta.format ?? oldestFormat) : null),
     versions: versionsIn(all),
     leader: leader ?? null,
-    floating: floatingStateOf(meta, validRecordsOf(all, 'node'), liveness) ?? null,
+    floating: floatingStateOf(meta, validRecordsOf(all, 'node'), liveness, facts.nowMs) ?? null,
     revision,
     counts: {
       nodes: nodes.size,

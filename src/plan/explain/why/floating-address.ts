@@ -8,7 +8,7 @@ import { recordsOf, type Why } from './parts.ts';
 export function explainFloating(why: Why, node?: Node): void {
   const { liveness, meta } = why.tables;
   const nodes = recordsOf(why.tables.nodes);
-  const state = floatingStateOf(meta?.record, nodes, liveness);
+  const state = floatingStateOf(meta?.record, nodes, liveness, why.snapshot.nowMs);
   if (!state) return;
   why.answer.actual.push(`the floating address ${describeFloating(state)}`);
   const problem = floatingProblemOf(state, nodes, liveness);

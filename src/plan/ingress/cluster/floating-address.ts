@@ -4,6 +4,7 @@ import type { IngressTable } from '#model/core/generated.ts';
 import { floatingAddressOf } from '#model/ingress/floating-address.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { ownerOfAddress } from '#plan/ingress/floating-address.ts';
 import { controllerPortOf, verifiedIpOf } from './dashboard.ts';
 
 type Floating = NonNullable<IngressTable['floating']>;
@@ -13,7 +14,8 @@ export function settleFloatingAddress(tables: ClusterTables, nodes: readonly Nod
   const publishedOn = (id: string): Floating | undefined => tables.ingress.get(id)?.record.floating;
   if (!tables.meta) return new Map(nodes.map(({ id }) => [id, publishedOn(id)]));
   const address = floatingAddressOf(tables.meta.record);
-  if (address === undefined) return new Map();
+  const records = [...tables.nodes.values()].map(({ record }) => record);
+  if (address === undefined || ownerOfAddress(address, records) !== undefined) return new Map();
   const isClaimed = nodes.some(({ entry, id }) => {
     const [published, reported] = [publishedOn(id), entry?.record.floating];
     return (published?.address === address && published.is_claimed) || (reported?.address === address && reported.state === 'holding');

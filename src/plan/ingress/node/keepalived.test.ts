@@ -74,6 +74,12 @@ test('without a command, a node takes only the address of a host of its subnet',
   }
 });
 
+test('a node never takes one of its own addresses, even if another node has held it', () => {
+  const networks = ['10.0.0.1/24', `${address}/24`].map((cidr) => ({ device: 'eth0', cidr, isEthernet: true }));
+  const snapshot = stateOf({ networks }, { is_claimed: true });
+  assert.deepEqual([actionOf(snapshot), keepalivedProblem(snapshot)?.code], [undefined, 'floating_failed']);
+});
+
 test('a Caddy that would not answer at the address is a problem', () => {
   for (const listen of [['10.0.0.1:80'], [':443', ':8080']]) {
     const snapshot = stateOf({}, {}, listen);
@@ -87,10 +93,10 @@ test('a node reports that it holds the address only if the machine has it, and i
   assert.equal(reported(stateOf({ ...running, hasAddress: true })), 'holding');
   assert.equal(reported(stateOf({ ...running, hasAddress: true }, { address: '10.0.0.101' })), 'waiting');
   const commanded = { ...running, hasAddress: true, command: ['move'] };
-  assert.equal(reported(stateOf(commanded)), 'standby');
+  assert.equal(reported(stateOf(commanded)), 'moving');
   assert.equal(reported(stateOf({ ...commanded, isMoved: true })), 'holding');
   const failed = stateOf({ ...commanded, failure: 'no token' });
-  assert.deepEqual([reported(failed), keepalivedProblem(failed)?.code], ['waiting', 'floating_command_failed']);
+  assert.deepEqual([reported(failed), keepalivedProblem(failed)?.code], ['moving', 'floating_command_failed']);
 });
 
 test('in a shutdown, Caddy stops only after keepalived', () => {

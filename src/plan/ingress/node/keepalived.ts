@@ -1,4 +1,4 @@
-// Decides how this node runs keepalived for the floating address, and what it reports about that (ADR 31). Pure.
+// Decides how this node runs keepalived for the floating address, and what it reports about that (ADR 35). Pure.
 // Guarantees: needs only the last known ingress record, so nothing changes while the store is unreachable. A change of peers or of a
 // drain reloads keepalived, and only another address or interface restarts it.
 import { numberOfAddress } from '#model/core/address.ts';
@@ -43,6 +43,8 @@ function desiredOf({ caddy, keepalived }: NodeSnapshot): Desired | undefined {
   const { command, leftPeers, networks } = keepalived;
   const lan = command ? undefined : networks.find(({ cidr, isEthernet }) => isEthernet && isHostIn(address, cidr));
   if (!command && !lan) return { outside: true };
+  if (lan && networks.some(({ cidr }) => cidr.startsWith(`${address}/`) && cidr !== `${address}/32`))
+    return { problem: 'it is one of the own addresses of this machine' };
   const caddyPort = plainPortOf(caddyAddressesOf(table, caddy));
   if (caddyPort === undefined) return { problem: 'caddy.listen has no port for plain HTTP at all addresses, such as :80' };
   const device = networks.find(({ cidr }) => cidr.startsWith(`${ip}/`))?.device;
@@ -51,7 +53,20 @@ function desiredOf({ caddy, keepalived }: NodeSnapshot): Desired | undefined {
     .filter((peer) => peer !== ip && !peer.includes(':'))
     .map((peer) => ({ address: peer, isNeighbour: lan !== undefined && [ip, peer].every((one) => isHostIn(one, lan.cidr)) }));
   const held = lan ? { address, device: lan.device } : marker;
-  return { config: { address, held, ip, device, peers, caddyPort, controllerPort, isDraining, command } };
+  return {
+    config: {
+      address,
+      held,
+      ip,
+      device,
+      peers,
+      caddyPort,
+      sidecarPort: table.routes[0] && portOf(table.routes[0].upstream_addr),
+      controllerPort,
+      isDraining,
+      command,
+    },
+  };
 }
 
 /** Plans the next step towards the desired keepalived of this node. */
@@ -104,10 +119,11 @@ export function floatingReport(snapshot: NodeSnapshot, before: NodeReport['float
   const address = snapshot.caddy.table?.floating?.address;
   if (!desired || !keepalived || address === undefined) return undefined;
   if (!keepalived.process.known) return before;
-  const { command, failure, hasAddress, isFit, isMoved, process, started } = keepalived;
+  const { command, hasAddress, isFit, isMoved, process, started } = keepalived;
   const isCurrent = started?.address === address;
-  const isHolding = isCurrent && hasAddress && (!command || isMoved);
-  const isStandby = isCurrent && process.value.state === 'running' && isFit && failure === undefined;
-  const state = isHolding ? 'holding' : isStandby ? 'standby' : 'outside' in desired ? 'outside' : 'waiting';
+  const isHeld = isCurrent && hasAddress;
+  const isStandby = isCurrent && process.value.state === 'running' && isFit;
+  const other = isStandby ? 'standby' : 'outside' in desired ? 'outside' : 'waiting';
+  const state = isHeld ? (command && !isMoved ? 'moving' : 'holding') : other;
   return before?.address === address && before.state === state ? before : { address, state, since: timestamp(snapshot.nowMs) };
 }

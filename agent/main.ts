@@ -87,6 +87,9 @@ interface MainInterfaces extends LoopInterfaces {
   usage: UsageMeter;
 }
 
+/** What needs no configuration. */
+const ofMachine = { reboot: rebootMachine, localNetwork, floatingNetwork };
+
 async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfaces> {
   const watchdog = createWatchdog(systemClock, log);
   const paths = pathsOf(config.data_dir);
@@ -139,9 +142,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     openHandlers: (tools) => openHandlers({ ...forOrders, findCopy, pushed: api?.pushed }, tools),
     processes: starter,
     prober: createProber(),
-    reboot: rebootMachine,
-    localNetwork,
-    floatingNetwork,
+    ...ofMachine,
     wireguard: new Wireguard({ ...own, clock: systemClock, config, log, random: systemRandom, controllers }),
     ufw: isAgentUnit() ? new Ufw({ ...own, clock: systemClock, config, log, random: systemRandom, apiPort: api?.apiPort }) : undefined,
     ...(asking && { signer: createSigner(asking), controllers, askLogin: (request) => askLogin(asking, request) }),

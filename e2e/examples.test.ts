@@ -99,7 +99,8 @@ async function furnish(cluster: Cluster): Promise<void> {
 
 /** Puts a few fields into the record that their page talks about. */
 function recordWith(fields: Document): Document {
-  if ('acme' in fields || 'ingress' in fields) return { kind: 'Cluster', ...meta, environment: 'prod', ...fields };
+  if (['acme', 'ingress', 'floating_address'].some((name) => name in fields))
+    return { kind: 'Cluster', ...meta, environment: 'prod', ...fields };
   if ('volumes' in fields) return { ...app, run: { ...app.run, ...fields } };
   const { routes = [], run = {} } = fields as { routes?: Document[]; run?: Document };
   const hasData = 'backup' in fields || 'recover' in fields;

@@ -12,13 +12,21 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { floatingAddressOf } from '#model/ingress/floating-address.ts';
 import { sourceAddressesOf } from '#plan/install/ufw.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
-import { openMirror } from '#store/mirror.ts';
+import { type Mirror, openMirror } from '#store/mirror.ts';
 
 export type ClusterCache = ReturnType<typeof openClusterCache>;
 
 export interface ClusterCacheOptions extends ClusterPorts {
   /** Called with the value of `mtls/ca`, at first and after each change; undefined if the key does not exist. */
   onAuthorities: (kv: KeyValue | undefined) => void;
+}
+
+/** Returns a function that subscribes a handler to the changes below these prefixes. */
+function subscriberOf(mirror: Mirror, prefixes: readonly string[]): (handler: () => void) => void {
+  return (handler) =>
+    void mirror.onChange(({ changes }) => {
+      if (changes.some(({ key }) => prefixes.some((prefix) => key.startsWith(prefix)))) handler();
+    });
 }
 
 export function openClusterCache(options: ClusterCacheOptions) {
@@ -63,11 +71,7 @@ export function openClusterCache(options: ClusterCacheOptions) {
   mirror.onChange((change) => retryOnce('record', () => takeAll(change)));
   return {
     environment: () => meta?.environment,
-    floating: {
-      current: () => floatingAddressOf(meta),
-      onChange: (handler: () => void): void =>
-        void mirror.onChange(({ changes }) => (changes.some(({ key }) => key === metaKey) ? handler() : undefined)),
-    },
+    floating: { current: () => floatingAddressOf(meta), onChange: subscriberOf(mirror, [metaKey]) },
     /** Returns a guard that holds only in a store of this cluster; undefined if the store's cluster is another one or unknown. */
     ofOurStore: (): Guard | undefined => {
       const kv = mirror.get(metaKey);
@@ -78,10 +82,7 @@ export function openClusterCache(options: ClusterCacheOptions) {
     liveControllers: () => [...controllers.values()],
     masterKeys: () => masterKeys,
     /** Calls the handler after each change of these two. */
-    onKeysChange: (handler: () => void): void =>
-      void mirror.onChange(({ changes }) => {
-        if (changes.some(({ key }) => ofKeys.some((prefix) => key.startsWith(prefix)))) handler();
-      }),
+    onKeysChange: subscriberOf(mirror, ofKeys),
     node: (nodeId: string) => nodes.get(keyOf(clusterId, 'node', nodeId)),
     /** Returns the addresses from which the nodes connect, sorted. */
     nodeAddresses: () => [...new Set([...nodes.keys()].flatMap(sourcesAt))].sort(),

@@ -48,8 +48,6 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ingress_revision,
     machine_id,
     policy,
-    system,
-    trusted_cas,
   } = report;
   const {
     api_port: _port,
@@ -88,7 +86,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(drivers && { drivers }),
     ...(report.container_engine !== undefined && { container_engine: report.container_engine }),
     ...(devices && { devices }),
-    ...(system !== undefined && { system }),
+    ...(report.system !== undefined && { system: report.system }),
     ...(images && { images }),
     ...(policy && { policy }),
     ...(report.marked_volumes && { marked_volumes: report.marked_volumes }),
@@ -100,7 +98,7 @@ export function withNodeReport(record: Node, report: NodeReport, isTaken: (machi
     ...(report.local_names && { local_names: report.local_names }),
     ...(floating && { floating: { address: floating.address, state: floating.state, since: floating.since } }),
     ...(report.wireguard && { wireguard: { public_key: report.wireguard.public_key, connected: report.wireguard.connected } }),
-    ...(trusted_cas && { trusted_cas }),
+    ...(report.trusted_cas && { trusted_cas: report.trusted_cas }),
     ...(merged.length > 0 && { conditions: merged }),
   };
   // After a reinstallation the machine has a new id. With the id of another node, it could block that node's ports.

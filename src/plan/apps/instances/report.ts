@@ -382,10 +382,7 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   const { features, running, table } = snapshot.caddy;
   if (running.known && table?.proxies?.proxy_protocol && !features?.includes('proxy_protocol'))
     add('caddy_too_old', reasonOf('caddy_too_old'));
-  const unusable = accountsProblem(snapshot.caddy);
-  if (unusable) add('accounts_unusable', unusable);
-  const floating = keepalivedProblem(snapshot);
-  if (floating) add(floating.code, floating);
+  for (const reason of [accountsProblem(snapshot.caddy), keepalivedProblem(snapshot)]) if (reason) add(reason.code, reason);
   if (snapshot.mesh.processes.known) {
     for (const [name, { failures = 0 }] of snapshot.mesh.processes.value) {
       // The message stays the same, so that it does not flap.

@@ -54,7 +54,7 @@ export function passwordChecks(table: IngressTable, { running, secrets }: Accoun
 }
 
 /** Returns why the first route without usable accounts responds 503: only one, so that a deployer cannot displace other conditions. */
-export function accountsProblem(caddy: CaddySnapshot): Reason | undefined {
+export function accountsProblem(caddy: CaddySnapshot): Reason<'accounts_unusable'> | undefined {
   if (!caddy.table || !caddy.running.known) return undefined;
   const checkFor = passwordChecks(caddy.table, caddy);
   for (const route of caddy.table.routes) {

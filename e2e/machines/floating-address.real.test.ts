@@ -30,7 +30,7 @@ const routeAnswers = (): Promise<unknown> =>
   waitFor('the route', async () => (await curl('-H', 'Host: web.example', `http://${address}/healthz`)) === 'ok\n');
 const caFile = (): string => join(one.dir, 'ca.crt');
 const dashboardAnswers = (): Promise<unknown> =>
-  waitFor('the dashboard', async () => (await curl('--cacert', caFile(), `https://${address}:8443/`)).includes('<html'));
+  waitFor('the dashboard', async () => (await curl('--cacert', caFile(), `https://${address}:8443/`)).startsWith('<!doctype html>'));
 
 /** Waits until exactly one of the machines has the address, and the client reaches the route there. */
 async function heldByOneOf(machines: readonly Machine[], without: readonly Machine[] = []): Promise<Machine> {
@@ -203,7 +203,7 @@ test('with a command, the holder runs it, and one whose command fails gives way'
   const command = ['sh', '-c', 'if [ -e /root/broken ]; then echo "no token"; exit 3; fi; echo "$FLOATING_ADDRESS" >/root/moved'];
   await setAddress('shop.example');
   await says('problems', /shop\.example: it is in no subnet/);
-  assert.deepEqual(await machinesWith(address, cluster.machines), []);
+  await waitFor('the release', async () => (await machinesWith(address, cluster.machines)).length === 0);
   await one.must('touch /root/broken');
   await cluster.configureAgent(one, { floating: { command } });
   await says('why node/node-1', /could not move shop\.example to this node: no token \(exit code 3\)/);

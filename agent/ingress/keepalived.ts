@@ -49,6 +49,7 @@ export class Keepalived implements Part {
   #isRefused: boolean | undefined;
   #loaded: KeepalivedConfig | undefined;
   #timer: Timer | undefined;
+  #stoppedPid: number | undefined;
   #last: { known: Known; view: KeepalivedView } | undefined;
 
   constructor(options: Options) {
@@ -68,6 +69,11 @@ export class Keepalived implements Part {
     this.#last = { known, view: await this.#look(known) };
     this.#timer ??= repeat(clock, lookEveryMs, 'keepalived', () => this.#watch());
     return this.#last.view;
+  }
+
+  /** Checks whether this agent has asked the process to exit, which is then no crash. */
+  wasStopped({ pid }: ObservedProcess): boolean {
+    return pid === this.#stoppedPid;
   }
 
   close(): void {
@@ -106,6 +112,7 @@ export class Keepalived implements Part {
   /** Hands the address over. In a shutdown, the log stays. */
   async stop(isForShutdown: boolean): Promise<void> {
     const { files, processes } = this.#options;
+    this.#stoppedPid = this.#last?.known.process?.pid;
     await processes.stop(keepalivedProcess, 'SIGTERM', stopS);
     await this.#release();
     await files.remove(this.#directory);

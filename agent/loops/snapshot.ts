@@ -335,9 +335,9 @@ export class SnapshotMaker {
     const hasIdentity = !identity || !identityProblem(nodeId, identity);
     const view = await this.#context.keepalived.observe({ floating: caddy.table?.floating, process: found, hasIdentity, full });
     if (!view) return {};
-    const process: Observed<ProcessView> = processes.known
-      ? { known: true, value: this.#namedProcess(processes.value, keepalivedProcess) }
-      : processes;
+    const isStopped = found?.state === 'exited' && this.#context.keepalived.wasStopped(found);
+    const value: ProcessView = isStopped ? { state: 'exited' } : found ? this.#processView(found) : { state: 'absent' };
+    const process: Observed<ProcessView> = processes.known ? { known: true, value } : processes;
     return { keepalived: { ...view, process } };
   }
 

@@ -49,7 +49,7 @@ async function says(line: string, pattern: RegExp): Promise<void> {
   });
 }
 
-async function setAddress(to: string | undefined): Promise<void> {
+async function setAddress(to: string): Promise<void> {
   const { code, stderr } = await setFloatingAddress(cluster.admin, to);
   assert.equal(code, 0, stderr);
 }
@@ -227,7 +227,7 @@ test('a deleted node stops its keepalived, and all do without the field', async 
   await one.must('photoncloud-ctl node delete node-3 --force');
   await hasStopped(three);
   await heldByOneOf([one, two], [three]);
-  await setAddress(undefined);
+  await one.must('EDITOR="sed -i /floating_address/d" photoncloud-ctl edit cluster');
   await onAll([one, two], hasStopped);
   assert.deepEqual(await machinesWith(address, cluster.machines), []);
   await waitFor('the rules of ufw to go', async () => !(await one.must('ufw show added')).includes('vrrp'));

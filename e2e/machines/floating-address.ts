@@ -5,8 +5,7 @@ import type { FloatingState } from '#plan/ingress/floating-address.ts';
 import type { Person } from './cluster.ts';
 import type { Machine } from './machine.ts';
 
-/** Sets the cluster's field, or removes it. */
-export async function setFloatingAddress({ ctl }: Person, address: string | undefined): Promise<Output> {
+export async function setFloatingAddress({ ctl }: Person, address: string): Promise<Output> {
   const meta = JSON.parse((await ctl(['get', 'cluster', '-o', 'json'])).stdout) as object;
   return ctl(['put', 'cluster', '-f', '-'], JSON.stringify({ ...meta, floating_address: address }));
 }

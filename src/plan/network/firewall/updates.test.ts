@@ -139,10 +139,10 @@ test('the queries of a container are limited at any port of the DNS server, beca
   assert.ok(rulesIn(node())?.includes(limit));
 });
 
-test('the data of TCP skips only rules for IPv6, UDP and new connections, whose number grows with the services', () => {
+test('the data of TCP skips only rules for IPv6, UDP, VRRP and new connections, whose number grows with the services', () => {
   const skipped = /tcp flags & syn == 0 accept\n((?: {4}.*\n)+)/.exec(rulesIn(node()) ?? '')?.[1] ?? '';
   assert.match(skipped, /limit rate/);
-  for (const rule of skipped.trimEnd().split('\n')) assert.match(rule, /(?<!!=) (ip6|icmpv6|exthdr|udp|== syn) /);
+  for (const rule of skipped.trimEnd().split('\n')) assert.match(rule, /(?<!!=) (ip6|icmpv6|exthdr|udp|l4proto 112|== syn) /);
 });
 
 test('without Docker or a trusted store, the last rules stay and are restored', () => {

@@ -78,7 +78,7 @@ export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, fou
         )
       : section('mesh', '# Found on this machine.', { command: found.meshAgent }),
     found.caddy === undefined
-      ? section('caddy', '# caddy was not found in the PATH. Only nodes that serve routes need it.', { mode: 'off' })
+      ? section('caddy', '# caddy was not found in the PATH. Install it before this node gets the role ingress.', {})
       : section('caddy', '# Found in the PATH.', { mode: 'managed', command: [found.caddy] }),
   ].join('\n');
 }

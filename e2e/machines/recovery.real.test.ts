@@ -188,7 +188,7 @@ test('a machine that has lost only its store restores it in place, and continues
 test('the backup of a cluster on etcd is restored at the same address with the embedded store, and the remaining members stop', async () => {
   const { first } = cluster;
   await Promise.all([
-    ctl(`control-plane add worker late --ssh-user root --etcd ${etcdProgram} --allow-old-etcd`),
+    ctl(`control-plane add worker late --ssh-user root --etcd ${etcdProgram} --no-ingress`),
     first.reinstall().then(() => installPrograms(first)),
   ]);
   await ctl('cluster backup /tmp/etcd.age');

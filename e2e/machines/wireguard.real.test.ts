@@ -267,7 +267,7 @@ test('a deleted node leaves the mesh, and joins again with a new key', async () 
 test('a control plane of three machines in the mesh survives the loss of the first', async () => {
   await laptop.must(`sed -i 's/^${near.ip} /10.212.0.2 /' ~/.ssh/known_hosts`);
   await waitFor('the direct path', async () => /10\.212\.0\.2/.test(await allowedOn(far)));
-  await laptop.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add node-2 node-3 --etcd ${etcdProgram} --allow-old-etcd`);
+  await laptop.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add node-2 node-3 --etcd ${etcdProgram}`);
   await laptop.cutPower();
   await waitFor('a change', () => far.must('photoncloud-ctl node label node-2 lost=first'));
   assert.match(await waitFor('a controller', () => near.must('photoncloud-ctl peer add phone')), /^Endpoint = /m);

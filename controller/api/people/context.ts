@@ -3,6 +3,7 @@
 // No operation reads a file or an image of the controller's machine.
 import type { WebSocket } from 'ws';
 import { ClusterSecrets } from '#api/cluster-secrets.ts';
+import { controllerApis } from '#api/person.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ImagesContext } from '#ops/images/push.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
@@ -65,7 +66,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
       return contextFor(parts, { ...caller, person: { ...person, roles: [...person.roles, role] } });
     },
     askAboutKey: (request) => keys.answer(person, readKeyRequest(request)),
-    logins: { credentials: parts.credentials, holder, urls: () => Promise.resolve([origin]) },
+    logins: { credentials: parts.credentials, holder, urls: async () => [origin, ...(await controllerApis(parts))] },
     findImage: (name) => refuse(`the image ${name}`),
     directories: { measure: refuse, read: refuse, isMissing: () => Promise.resolve(false), writers: () => Promise.resolve([]) },
   };

@@ -62,9 +62,10 @@ function printList(context: Context, all: CredentialSummary[]): void {
 
 async function dashboard(context: Context, env: Environment): Promise<void> {
   const { terminal } = context;
-  await printResult(context, await context.ops.createLoginLink(), async ({ expires_at: end, url }) => {
+  await printResult(context, await context.ops.createLoginLink(), async ({ controllers, expires_at: end, url }) => {
     terminal.err(`This link logs in once, until ${end}:\n`);
     terminal.out(`${visible(url)}\n`);
+    if (controllers.length > 0) terminal.err(`In place of its address, you can use: ${visible(controllers.join(' '))}\n`);
     if (terminal.interactive && (env['DISPLAY'] || env['WAYLAND_DISPLAY'])) await openInBrowser(url, env);
   });
 }

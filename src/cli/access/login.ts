@@ -21,7 +21,7 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
   const { env, terminal } = host;
   program
     .command('login <url>')
-    .description("log in to a controller's API, and use it from now on; --context names the login")
+    .description('log in to the API at one address, or several with commas, and use it from now on; --context names the login')
     .option('--token-file <file>', 'file with an API token, or - for stdin (PHOTONCLOUD_TOKEN)')
     .option('--ca-fingerprint <sha256>', "fingerprint of the cluster's root CA (PHOTONCLOUD_CA_FINGERPRINT)")
     .runAlone(async (url, options) => (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host));
@@ -35,7 +35,7 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
       const login = await readLogin(env, chosen.context);
       await (await import('#cli/api/log-in.ts')).endSessionOf(login, program.opts(), host);
       await saveLogin(env, chosen.context, { ...login, credential: undefined });
-      terminal.out(`logged out of ${login.url}\n`);
+      terminal.out(`logged out of ${login.urls.join()}\n`);
     });
   const contexts = program.command('context').description('choose between the clusters that you have logged in to');
   contexts
@@ -66,18 +66,18 @@ async function list({ env, terminal }: LoginHost, { output = 'table' }: GlobalFl
   const current = await currentContext(env);
   const contexts = await Promise.all(
     (await listContexts(env)).map(async (name) => {
-      const { cluster_id: cluster, credential, url } = await readLogin(env, name);
+      const { cluster_id: cluster, credential, urls } = await readLogin(env, name);
       return {
         name,
         current: name === current,
         cluster,
-        url,
+        urls,
         credential: credential ? ('token' in credential ? 'token' : 'certificate') : 'none',
       };
     }),
   );
   printResult({ output, terminal }, contexts, () => {
-    const rows = contexts.map((one) => [one.name, one.current ? '*' : '', one.cluster, one.url, one.credential]);
+    const rows = contexts.map((one) => [one.name, one.current ? '*' : '', one.cluster, one.urls.join(), one.credential]);
     if (rows.length === 0) terminal.err('there is no context; to create one: photoncloud-ctl login URL\n');
     else terminal.out(renderTable(['NAME', 'CURRENT', 'CLUSTER', 'URL', 'CREDENTIAL'], rows, terminal.colour));
   });

@@ -6,7 +6,6 @@ import { relayPath } from '#api/agent-protocol.ts';
 import { debugPath } from '#api/debug-protocol.ts';
 import { answerPath, type OperationLine, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
 import { tunnelPath } from '#api/tunnel-protocol.ts';
-import { PhotonError } from '#model/core/errors.ts';
 import type { Channels } from '#ops/core/agents.ts';
 import type { OperationName } from '#ops/types.ts';
 import { operationRules } from '#model/access/operation-rules.ts';
@@ -14,10 +13,13 @@ import type { Context } from '#cli/core/context.ts';
 import type { Operations, Ports } from '#cli/core/operations.ts';
 import { follow } from '#cli/output/result.ts';
 import { Answers } from './answers.ts';
-import { type Connection, fromApiError, NoAnswer, type Server } from './connection.ts';
+import { type Connection, fromApiError, isUnanswered, NoAnswer, type Server } from './connection.ts';
 import { once, type Resumption, resumptions } from './resume.ts';
 
-type ClientOptions = Pick<Context, 'clock' | 'random' | 'signal' | 'terminal'>;
+interface ClientOptions extends Pick<Context, 'clock' | 'random' | 'signal' | 'terminal'> {
+  /** Resolves when the connection has tried which controller reaches the store. */
+  probed?: Promise<unknown>;
+}
 type AnyResumption = Resumption<object, unknown, unknown>;
 
 interface Call {
@@ -97,6 +99,8 @@ export class ApiClient {
   /** Tries the next controller only if the caller has seen no event. */
   async *#atAnyController(call: Call, pass: (event: unknown) => unknown): AsyncGenerator<unknown, unknown> {
     const key = this.#options.random.hex(16);
+    // A change that fails at a controller without the store is not sent to another.
+    if (operationRules[call.name].changes) await this.#options.probed;
     let first: unknown;
     for (const server of this.#connection.servers) {
       const request = this.#request(server, call, key);
@@ -147,9 +151,4 @@ export class ApiClient {
     if (last && 'result' in last) return last.result ?? undefined;
     throw last && 'error' in last ? fromApiError(last.error) : new NoAnswer(server.url, new Error('the response has ended early'));
   }
-}
-
-/** Checks whether an error means that no controller answered, or that it is cut off from the store. */
-function isUnanswered(thrown: unknown): thrown is PhotonError {
-  return thrown instanceof NoAnswer || (thrown instanceof PhotonError && ['store_unreachable', 'store_timeout'].includes(thrown.code));
 }

@@ -33,7 +33,7 @@ async function connect(
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const connection = new Connection(
-    { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, ca_pem: root.certPem },
+    { urls: [`https://127.0.0.1:${(server.address() as AddressInfo).port}`], ca_pem: root.certPem },
     patienceMs,
   );
   t.after(() => {

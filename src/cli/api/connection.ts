@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { Agent } from 'node:https';
 import { urlToHttpOptions } from 'node:url';
-import { unreachable } from '#api/client.ts';
+import { isUntrusted, unreachable } from '#api/client.ts';
 import { type ApiError, mediaTypes } from '#api/people-protocol.ts';
 import { errorCodes, PhotonError } from '#model/core/errors.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
@@ -36,6 +36,11 @@ export class NoAnswer extends PhotonError {
     const { message, next = 'Check that a controller runs there, and that no firewall blocks this port' } = unreachable(url, cause);
     super('api_unreachable', message, { where: url, next, cause });
   }
+}
+
+/** Checks whether an error means that no controller answered, or that it is cut off from the store. */
+export function isUnanswered(thrown: unknown): thrown is PhotonError {
+  return thrown instanceof NoAnswer || (thrown instanceof PhotonError && ['store_unreachable', 'store_timeout'].includes(thrown.code));
 }
 
 /** A controller sends an empty line every 15 s. */
@@ -72,22 +77,27 @@ export class Connection {
     return this.#servers;
   }
 
-  learn({ ca_pem: ca, controllers = [], roots_pem: roots, url }: Login & Partial<SavedLogin>): void {
-    this.#servers = [{ url, ca }, ...controllers.filter((one) => one !== url).map((one) => ({ url: one, ca: roots }))];
+  /** Starts with the server that has answered, so that no request waits for a lost one again. */
+  learn({ answered, ca_pem: ca, controllers = [], roots_pem: roots, urls }: Login & Partial<SavedLogin>): void {
+    const all = new Set([answered ?? [], urls, controllers].flat());
+    // A host name may have a public certificate, and a controller beside it has none.
+    this.#servers = [...all].map((url) => ({ url, ca: urls.includes(url) && !controllers.includes(url) ? ca : roots }));
   }
 
-  /** Calls `use` with each server while it throws `api_unreachable`, and then throws the first error. */
+  /** Calls `use` with each server until one answers and reaches the store. Throws other errors at once. */
   async withServer<R>(signal: AbortSignal, use: (server: Server) => Promise<R>): Promise<R> {
-    let first: unknown;
+    const errors: PhotonError[] = [];
     for (const server of this.#servers) {
       try {
         return await use(server);
       } catch (thrown) {
-        if (signal.aborted || !(thrown instanceof PhotonError) || thrown.code !== 'api_unreachable') throw thrown;
-        first ??= thrown;
+        if (signal.aborted || !(thrown instanceof PhotonError) || !(thrown.code === 'api_unreachable' || isUnanswered(thrown)))
+          throw thrown;
+        errors.push(thrown);
       }
     }
-    throw first;
+    // A server that runs says more about the cause than a lost one.
+    throw errors.find((one) => one.code !== 'api_unreachable' || isUntrusted(one.cause)) ?? errors[0];
   }
 
   /** Returns the JSON of a small answer; undefined if it has none. Throws `NoAnswer`, and the controller's errors. */

@@ -11,22 +11,25 @@ import { visible } from '#platform/terminal.ts';
 import { type LoginHost, type Credential, findLogin, type Login, saveLogin, useContext } from './logins.ts';
 import { Connection, readText } from './connection.ts';
 import { logInByDevice } from './device-login.ts';
-import { completeLogin, namedCa, parseApiUrl, parseToken } from './open.ts';
+import { askForCa, completeLogin, parseApiUrls, parseToken, withNamedCa } from './open.ts';
 
 export type LoginFlags = GlobalFlags & { tokenFile?: string; caFingerprint?: string };
 
 export async function logIn(address: string, flags: LoginFlags, host: LoginHost): Promise<number> {
   const { env, signal, terminal } = host;
-  const url = parseApiUrl(address);
-  const server = { url, ca_pem: (await namedCa(url, flags, env)) ?? (await confirmedCa(url, timeoutOf(flags, env), host)) };
+  const urls = parseApiUrls(address);
+  const server = (await withNamedCa(urls, flags, env)) ?? (await askForCa(urls, (url) => confirmedCa(url, timeoutOf(flags, env), host)));
   const given = { ...server, credential: await credentialOf(server, flags, host) };
   const connection = new Connection(given, timeoutOf(flags, env));
   const login = await completeLogin(connection, given, signal).finally(() => connection.close());
+  const url = login.answered;
   const name = flags.context ?? login.cluster_id;
   const before = await findLogin(env, name);
   // A server chooses the id of its cluster, and must not take the context of another.
-  if (flags.context === undefined && before && before.url !== url && !before.controllers.includes(url))
-    throw new PhotonError('already_exists', `the context ${name} leads to ${before.url}`, { next: 'Choose a name with --context NAME' });
+  if (flags.context === undefined && before && ![...before.urls, ...before.controllers].includes(url))
+    throw new PhotonError('already_exists', `the context ${name} leads to ${before.urls.join()}`, {
+      next: 'Choose a name with --context NAME',
+    });
   await saveLogin(env, name, login);
   await useContext(env, name);
   terminal.out(`${visible(`logged in to cluster ${login.cluster_id} at ${url}; commands now use the context ${name}`)}\n`);

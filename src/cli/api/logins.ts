@@ -3,6 +3,7 @@
 import { dirname, join } from 'node:path';
 import type { Context } from '#cli/core/context.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { parseJsonObject } from '#model/core/json.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type Environment, type GlobalFlags, ownConfigFile, resolveSettings } from '#cli/core/options.ts';
 import type { ClusterAccess } from '#api/people-protocol.ts';
@@ -11,15 +12,16 @@ export type Credential = { token: string } | { cert_file: string; key_file: stri
 
 /** How to reach the API of a cluster. */
 export interface Login {
-  url: string;
-  /** The CAs of the certificate at `url`; absent for public ones. */
+  /** As the user has named them. */
+  urls: string[];
+  /** The CAs of the certificates at `urls`; absent for public ones. */
   ca_pem?: string | undefined;
   /** Absent after `logout`. */
   credential?: Credential | undefined;
 }
 
-/** With what the controllers last reported about their cluster. */
-export type SavedLogin = Login & ClusterAccess;
+/** With what the controllers last reported about their cluster, and the address that answered. */
+export type SavedLogin = Login & ClusterAccess & { answered: string };
 
 /** In place of a context's name: the store of the configuration file. */
 export const direct = 'direct';
@@ -38,11 +40,10 @@ function fileOf(env: Environment, name: string): string {
 export async function findLogin(env: Environment, name: string): Promise<SavedLogin | undefined> {
   const where = fileOf(env, name);
   const text = await diskFiles.read(where);
-  try {
-    return text === undefined ? undefined : (JSON.parse(text) as SavedLogin);
-  } catch {
-    throw new PhotonError('invalid_config', 'is damaged', { where, next: 'Delete this file, and log in again' });
-  }
+  if (text === undefined) return undefined;
+  const login = parseJsonObject(text);
+  if (Array.isArray(login?.['urls'])) return login as unknown as SavedLogin;
+  throw new PhotonError('invalid_config', 'is damaged', { where, next: 'Delete this file, and log in again' });
 }
 
 /** Reads a login. Throws as `findLogin`, and `invalid_argument` if there is none. */

@@ -15,20 +15,44 @@ import { findLogin, type Login, readLogin, type SavedLogin, saveLogin } from './
 
 type Host = Pick<Context, 'signal' | 'terminal'> & { env: Environment };
 
-/** Returns the origin of an address. Throws `invalid_argument`, without the text: it may have a password. */
-export function parseApiUrl(text: string): string {
-  const url = URL.parse(text.includes('://') ? text : `https://${text}`);
-  if (url?.protocol === 'https:' && url.href === `${url.origin}/`) return url.origin;
-  throw new PhotonError('invalid_argument', 'the address of the API is not valid', { expected: 'https://HOST or https://HOST:PORT' });
+/** Returns the origins of addresses that are separated by commas. Throws `invalid_argument`, without the text: it may have a password. */
+export function parseApiUrls(text: string): string[] {
+  const originOf = (one: string): string => {
+    const url = URL.parse(one.includes('://') ? one : `https://${one}`);
+    if (url?.protocol === 'https:' && url.href === `${url.origin}/`) return url.origin;
+    throw new PhotonError('invalid_argument', 'the address of the API is not valid', {
+      expected: 'https://HOST or https://HOST:PORT; several are separated by commas',
+    });
+  };
+  return [...new Set(text.split(',').map((one) => originOf(one.trim())))];
 }
 
-/** Returns the CA of a file or of a fingerprint; undefined if the person has named none. Throws as `findRoot`. */
-export async function namedCa(url: string, flags: GlobalFlags & { caFingerprint?: string }, env: Environment): Promise<string | undefined> {
+/** Asks the addresses in turn for their CA, and puts the one that has answered first. If none has, throws the most telling error. */
+export async function askForCa(urls: readonly string[], ask: (url: string) => Promise<string | undefined>): Promise<Login> {
+  const errors: PhotonError[] = [];
+  for (const url of urls) {
+    try {
+      return { ca_pem: await ask(url), urls: [...new Set([url, ...urls])] };
+    } catch (thrown) {
+      // Another server may have the address of a lost machine.
+      if (!(thrown instanceof PhotonError) || !['api_unreachable', 'certificate_invalid'].includes(thrown.code)) throw thrown;
+      errors.push(thrown);
+    }
+  }
+  throw errors.find(({ code }) => code === 'certificate_invalid') ?? errors[0];
+}
+
+/** Returns the addresses with the CA of a file or of a fingerprint; undefined if the person has named none. Throws as `findRoot`. */
+export async function withNamedCa(
+  urls: string[],
+  flags: GlobalFlags & { caFingerprint?: string },
+  env: Environment,
+): Promise<Login | undefined> {
   const file = flags.caFile ?? env['PHOTONCLOUD_CA_FILE'];
   const fingerprint = flags.caFingerprint ?? env['PHOTONCLOUD_CA_FINGERPRINT'];
-  if (!fingerprint) return file ? readText(file) : undefined;
+  if (!fingerprint) return file ? { urls, ca_pem: readText(file) } : undefined;
   const hex = /^(?:sha256:)?([0-9a-f]{64})$/.exec(fingerprint.toLowerCase())?.[1];
-  if (hex) return (await findRoot(url, [hex], timeoutOf(flags, env))).rootPem;
+  if (hex) return askForCa(urls, async (url) => (await findRoot(url, [hex], timeoutOf(flags, env))).rootPem);
   throw new PhotonError('invalid_argument', 'the fingerprint of the CA is not valid', { expected: 'sha256: and 64 hexadecimal digits' });
 }
 
@@ -48,7 +72,8 @@ export async function completeLogin(connection: Connection, login: Login & Parti
   // The cluster's own CA is followed through a rotation.
   const isOwn = fingerprintsOf(login.ca_pem).some((one) => roots.includes(one));
   const { cluster_id, controllers, roots_pem } = access;
-  return { ...login, cluster_id, controllers, roots_pem, ...(isOwn && { ca_pem: roots_pem }) };
+  const answered = connection.servers[0]?.url ?? '';
+  return { ...login, answered, cluster_id, controllers, roots_pem, ...(isOwn && { ca_pem: roots_pem }) };
 }
 
 /** Opens the context of a login or a URL. The caller must call `close`. */
@@ -61,17 +86,17 @@ export async function openApi(
   const given = saved?.login ?? (await loginOfEnvironment(flags, env));
   if (!given.credential)
     throw new PhotonError('api_denied', 'you have logged out', {
-      next: `Log in: photoncloud-ctl login ${given.url} --context ${saved?.name}`,
+      next: `Log in: photoncloud-ctl login ${given.urls.join()} --context ${saved?.name}`,
     });
   const connection = new Connection(given, timeoutOf(flags, env));
   const closed = new AbortController();
   const learned = completeLogin(connection, given, AbortSignal.any([signal, closed.signal]));
-  // With a saved login it runs beside the command, and never delays it.
+  // With a saved login it runs beside the command, and delays only a change.
   const saving = learned.then((login) => (saved ? update(env, saved.name, saved.login, login) : undefined)).catch(() => undefined);
   const login = saved?.login ?? (await learned.catch((thrown: unknown) => explainMissingCa(given, thrown)));
   connection.learn(login);
   const outside = { clock: systemClock, random: systemRandom, signal, terminal };
-  const { channels, ops } = new ApiClient(connection, outside);
+  const { channels, ops } = new ApiClient(connection, { ...outside, probed: learned.catch(() => undefined) });
   const close = (): Promise<void> => {
     closed.abort();
     connection.close();
@@ -82,15 +107,15 @@ export async function openApi(
 }
 
 async function loginOfEnvironment(flags: GlobalFlags, env: Environment): Promise<Login> {
-  const url = parseApiUrl(env['PHOTONCLOUD_URL'] ?? '');
+  const urls = parseApiUrls(env['PHOTONCLOUD_URL'] ?? '');
   const token = env['PHOTONCLOUD_TOKEN'];
   if (!token) throw new PhotonError('invalid_config', 'PHOTONCLOUD_URL is set, but PHOTONCLOUD_TOKEN is not');
-  return { url, credential: parseToken(token), ca_pem: await namedCa(url, flags, env) };
+  return { credential: parseToken(token), ...((await withNamedCa(urls, flags, env)) ?? { urls }) };
 }
 
-function explainMissingCa({ ca_pem: ca, url }: Login, thrown: unknown): never {
+function explainMissingCa({ ca_pem: ca }: Login, thrown: unknown): never {
   if (ca !== undefined || !(thrown instanceof PhotonError) || !isUntrusted(thrown.cause)) throw thrown;
-  throw new PhotonError('invalid_config', `this machine does not trust the certificate of ${url}`, {
+  throw new PhotonError('invalid_config', `this machine does not trust the certificate of ${thrown.where}`, {
     next: 'Set PHOTONCLOUD_CA_FINGERPRINT or PHOTONCLOUD_CA_FILE. An operator prints the file with: photoncloud-ctl cert root',
   });
 }

@@ -6,6 +6,7 @@ import { exitCodes } from '#model/core/errors.ts';
 import type { ControlPlane } from '#install/control-plane/change.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
+import { describeSinglePoints } from '#cli/output/single-points.ts';
 import { renderTable } from '#cli/output/table.ts';
 
 export function addControlPlaneCommands(program: Command, host: InstallHost, stdin: () => Promise<Uint8Array>): void {
@@ -14,10 +15,11 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
   const { env } = host;
   const overSsh = (name: string, description: string) =>
     parent.command(name).description(description).option('--ssh-user <user>', 'user for machines that `node add` has not added');
-  overSsh('add', 'add nodes to the control plane; the first time, move the embedded store to etcd')
+  overSsh('add', 'add nodes to the control plane, as ingress nodes; the first time, move the embedded store to etcd')
     .argument('<machine...>', 'address, node id or SSH destination')
     .option('--etcd <file>', 'program to copy to the new machines (default: their installed etcd)')
-    .option('--allow-old-etcd', 'accept a version with known flaws in its permissions', false)
+    .option('--no-ingress', 'do not give these machines the role ingress')
+    .option('-y, --yes', 'install missing packages without asking', false)
     .runDirect(async (context, machines, options) =>
       printMembers(context, await (await load()).addMembers({ ...context, env }, machines, options)),
     );
@@ -31,7 +33,7 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
   );
   parent
     .command('list')
-    .description('list the machines of the control plane')
+    .description('list the machines of the control plane, and what would not survive the loss of one machine')
     .runDirect(async (context) => printMembers(context, await (await load()).readControlPlane(context)));
   parent
     .command('step', { hidden: true })
@@ -43,12 +45,12 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
 function printMembers(context: DirectContext, plane: ControlPlane | undefined): number {
   if (!plane) return exitCodes.failed;
   const { terminal } = context;
-  const { members, tolerated_losses: tolerance } = plane;
+  const { members, single_points: points, tolerated_losses: tolerance } = plane;
   printResult(context, plane, () => {
     const cells = members.map((one) => [one.ip, one.node_id ?? '-', `${one.store} ${one.version ?? ''}`.trim(), one.state, one.controller]);
     terminal.out(renderTable(['ADDRESS', 'NODE', 'STORE', 'STATE', 'CONTROLLER'], cells, terminal.colour));
-    const survives = tolerance > 0 ? `survives the loss of ${count(tolerance, 'machine')}` : 'does not survive the loss of a machine';
-    terminal.out(`\nThe control plane ${tolerance < 0 ? 'has no quorum: apps continue, changes wait' : survives}.\n`);
+    const survives = tolerance > 0 ? `The store survives the loss of ${count(tolerance, 'machine')}.\n` : '';
+    terminal.out(`\n${points ? survives + describeSinglePoints(points) : 'The store has no quorum: apps continue, changes wait.\n'}`);
   });
   return tolerance < 0 ? exitCodes.failed : exitCodes.done;
 }

@@ -5,12 +5,14 @@ import { createReadStream, existsSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { etcdPaths } from '#model/install/installation.ts';
+import { readSinglePoints } from '#ops/explain/doctor/single-points.ts';
 import { readRecords } from '#ops/store/read.ts';
+import type { Trouble } from '#plan/core/finding.ts';
+import type { SinglePoint } from '#plan/explain/doctor/single-points.ts';
 import {
   checkVersions,
   clientUrl,
   isHealthy,
-  etcdLimitsOf,
   type Member,
   planAdd,
   planRemove,
@@ -18,10 +20,11 @@ import {
   votersOf,
 } from '#plan/install/control-plane.ts';
 import { listMembers } from '#store/etcd/members.ts';
+import { confirmPackages } from '#install/installer/add-nodes.ts';
 import { insist } from '#install/machine/admin.ts';
 import { printTroubles } from '#install/machine/machine.ts';
 import { type Destinations, verifiedNodes } from '#install/ssh/destinations.ts';
-import { visible } from '#platform/terminal.ts';
+import { addIngress, checkIngress, untilServing } from './ingress.ts';
 import { Machines, noNode } from './machines.ts';
 import { namesIn, type Shared } from './member-files.ts';
 import { closingAfter, type InstallContext } from '#install/context.ts';
@@ -30,16 +33,20 @@ export interface ChangeOptions {
   sshUser?: string;
   /** A program on this machine. */
   etcd?: string;
-  allowOldEtcd?: boolean;
+  /** Whether the named machines become ingress nodes. */
+  ingress?: boolean;
+  /** Missing packages are installed without a question. */
+  yes?: boolean;
 }
 
 const addressesOf = (members: readonly Member[]): string[] => members.map(({ ip }) => ip);
-const say = ({ terminal }: InstallContext, ip: string, text: string): void => terminal.err(`${visible(`${ip}  ${text}`)}\n`);
 
 export interface ControlPlane {
   members: { ip: string; node_id: string | undefined; store: string; version: string | undefined; state: string; controller: string }[];
   /** Negative without a quorum. */
   tolerated_losses: number;
+  /** Absent without a quorum. */
+  single_points?: SinglePoint[];
 }
 
 /** Adds these machines, and updates all members. Returns undefined, and changes nothing, if a machine fails its checks. */
@@ -63,50 +70,41 @@ export async function addMembers(
     for (const ip of [...voters, ...joining]) await machines.shell(ip);
     for (const ip of options.etcd === undefined ? [] : [...moving, ...joining]) {
       uploads.push(ip);
-      say(context, ip, `copying ${options.etcd}`);
+      machines.say(ip, `copying ${options.etcd}`);
       const script = `set -e; rm -f ${etcdPaths.upload}; cat >${etcdPaths.upload}; chmod 755 ${etcdPaths.upload}; sync ${etcdPaths.upload}`;
       await (await machines.shell(ip)).run(script, createReadStream(options.etcd ?? ''));
     }
-    if (!(await checkMachines(context, machines, members, { ...options, added: [...moving, ...joining] }))) return undefined;
-    const shared = await readShared(machines, voters);
     const isGiven = options.etcd !== undefined;
+    const serving = options.ingress ? named : [];
+    const ingress = await checkIngress(machines, serving, voters);
+    const checked = await Promise.all(
+      [...moving, ...joining].map(async (ip) => ({ ...(await machines.step(ip, addressesOf(members), 'check', { isGiven })), ip })),
+    );
+    if (hasFailure(context, [...checked, ...ingress])) return undefined;
+    const versions = checked.map(({ version }) => /^\d+\.\d+\.\d+$/.exec(version ?? '')?.[0] ?? '0.0.0');
+    printTroubles(context.terminal, checkVersions(versions, members));
+    await confirmPackages(context, ingress, options.yes === true);
+    const shared = await readShared(machines, voters);
+    await Promise.all(ingress.map((one) => addIngress(context, machines, one, voters)));
+    for (const ip of serving) await untilServing(context, machines, ip);
     for (const ip of moving) {
-      say(context, ip, 'moving the store to etcd; apps continue, changes wait');
+      machines.say(ip, 'moving the store to etcd; apps continue, changes wait');
       await machines.step(ip, voters, 'move', { isGiven });
     }
-    return await report(context, await joinAll(context, machines, { voters, joining, shared, isGiven }));
+    return await report(context, await joinAll(machines, { voters, joining, shared, isGiven }));
   } finally {
     for (const ip of uploads) await (await machines.shell(ip)).run(`rm -f ${etcdPaths.upload}`).catch(() => undefined);
     await machines.close();
   }
 }
 
-/** Prints the troubles of the machines that get a member, and what their etcd cannot prevent. False after a failure. */
-async function checkMachines(
-  context: InstallContext,
-  machines: Machines,
-  members: readonly Member[],
-  { added, allowOldEtcd = false, etcd }: ChangeOptions & { added: readonly string[] },
-): Promise<boolean> {
-  const { terminal } = context;
-  if (added.length === 0) return true;
-  const check = async (ip: string) => ({
-    ip,
-    ...(await machines.step(ip, addressesOf(members), 'check', { isGiven: etcd !== undefined })),
-  });
-  const checked = await Promise.all(added.map(check));
+/** Prints the troubles of machines, and returns whether one is a failure. */
+function hasFailure({ terminal }: InstallContext, checked: readonly { ip: string; troubles: Trouble[] }[]): boolean {
   const troubles = checked.flatMap(({ ip, troubles }) => troubles.map((one) => ({ ...one, message: `${ip}: ${one.message}` })));
   // A machine's answer must not look like a failure of this program.
   const results = troubles.map((one) => ({ ...one, result: one.result === 'warn' ? ('warn' as const) : ('fail' as const) }));
-  if (printTroubles(terminal, results)) {
-    terminal.err('Nothing was changed.\n');
-    return false;
-  }
-  const versions = checked.map(({ version }) => /^\d+\.\d+\.\d+$/.exec(version ?? '')?.[0] ?? '0.0.0');
-  terminal.err(`etcd ${[...new Set(versions)].join(', ')} cannot prevent this:\n`);
-  for (const { message } of etcdLimitsOf(versions)) terminal.err(`  - ${message}\n`);
-  const running = members.flatMap(({ isEmbedded, version }) => (isEmbedded ? [] : (version ?? [])));
-  checkVersions(versions, running, allowOldEtcd);
+  if (!printTroubles(terminal, results)) return false;
+  terminal.err('Nothing was changed.\n');
   return true;
 }
 
@@ -120,7 +118,6 @@ async function readShared(machines: Machines, members: readonly string[]): Promi
 
 /** Returns the members. After a failure, those that have joined still get their controllers. */
 async function joinAll(
-  context: InstallContext,
   machines: Machines,
   { isGiven, joining, shared, voters }: { voters: readonly string[]; joining: readonly string[]; shared: Shared; isGiven: boolean },
 ): Promise<string[]> {
@@ -128,7 +125,7 @@ async function joinAll(
   let failure: PhotonError | undefined;
   try {
     for (const ip of joining) {
-      say(context, ip, 'joining etcd');
+      machines.say(ip, 'joining etcd');
       await machines.step(ip, members, 'join', { isGiven, shared });
       members.push(ip);
     }
@@ -137,7 +134,7 @@ async function joinAll(
   }
   // New controllers start first, so that one always runs.
   for (const ip of members.toReversed()) {
-    say(context, ip, voters.includes(ip) ? 'updating its certificates and its controller' : 'starting a controller');
+    machines.say(ip, voters.includes(ip) ? 'updating its certificates and its controller' : 'starting a controller');
     await machines.step(ip, members, 'update', { members, shared });
   }
   if (!failure) return members;
@@ -166,17 +163,17 @@ export async function removeMachine(
     const healthy = addressesOf(staying.filter(isHealthy));
     for (const other of healthy) await machines.shell(other);
     const known = namesIn(await readShared(machines, healthy));
-    say(context, ip, isMember ? 'leaving etcd' : 'is no member of etcd');
+    machines.say(ip, isMember ? 'leaving etcd' : 'is no member of etcd');
     if (isMember) await machines.step(healthy[0] ?? '', healthy, 'expel', { member: ip });
     for (const other of healthy) {
-      say(context, other, 'updating its controller');
+      machines.say(other, 'updating its controller');
       await machines.step(other, healthy, 'update', { members: addressesOf(staying) });
     }
-    say(context, ip, "deleting its controller, its copy of the store and the CA's keys");
+    machines.say(ip, "deleting its controller, its copy of the store and the CA's keys");
     try {
-      for (const file of await machines.step(ip, healthy, 'leave', { known })) say(context, ip, `keeps ${file}, which has no known copy`);
+      for (const file of await machines.step(ip, healthy, 'leave', { known })) machines.say(ip, `keeps ${file}, which has no known copy`);
     } catch (thrown) {
-      say(context, ip, `could not delete the CA's keys: ${asPhotonError(thrown).describe()}`);
+      machines.say(ip, `could not delete the CA's keys: ${asPhotonError(thrown).describe()}`);
       terminal.err(
         `If the machine returns, run this command again. If others may get its disk, replace the CA (${rotation}), then the master key: photoncloud-ctl secret rotate-key --key-is-stolen\n`,
       );
@@ -213,7 +210,7 @@ async function report(context: InstallContext, running: readonly string[]): Prom
   });
 }
 
-/** Returns the members, each with the state of its store and its controller. */
+/** Returns the members, each with the state of its store and its controller, and what would not survive the loss of a machine. */
 export async function readControlPlane(context: InstallContext): Promise<ControlPlane> {
   const members = await listMembers(context.connection);
   const tolerance = toleranceOf(members);
@@ -226,5 +223,7 @@ export async function readControlPlane(context: InstallContext): Promise<Control
     state,
     controller: hosts ? (hosts.includes(ip) ? 'running' : 'missing') : 'unknown',
   }));
-  return { members: rows, tolerated_losses: tolerance };
+  const voters = votersOf(members).map((member) => ({ hosts: [member.ip], isHealthy: isHealthy(member) }));
+  const points = tolerance >= 0 && { single_points: await readSinglePoints(context, { value: voters }) };
+  return { members: rows, tolerated_losses: tolerance, ...points };
 }

@@ -8,6 +8,7 @@ import { installPaths } from '#model/install/installation.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import { type Destinations, machineIdOf, openNodeShell, verifiedNodes } from '#install/ssh/destinations.ts';
 import { checkDestination, openShell, quote, type RootShell } from '#install/ssh/shell.ts';
+import { visible } from '#platform/terminal.ts';
 import type { Steps } from './steps.ts';
 import type { InstallContext } from '#install/context.ts';
 
@@ -86,6 +87,11 @@ export class Machines {
     } catch {
       throw new PhotonError('process_failed', `could not read the result of the step ${name}`, { where: shell.name });
     }
+  }
+
+  /** Prints what happens on a machine. */
+  say(ip: string, text: string): void {
+    this.#context.terminal.err(`${visible(`${ip}  ${text}`)}\n`);
   }
 
   async close(): Promise<void> {

@@ -10,19 +10,19 @@ import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { clientUrl, type ControllerFile, controllerFileFor, passphraseFile } from '#plan/install/control-plane.ts';
-import { failure } from '#plan/install/machine-checks.ts';
+import { describeMachineChange, failure, planIngressNode } from '#plan/install/machine-checks.ts';
 import { storeFiles } from '#plan/store/store-tls.ts';
 import { readTable } from '#platform/config.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
-import { runProgram } from '#platform/system/exec.ts';
+import { hasTool, runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { boundPorts } from '#platform/system/procfs.ts';
 import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { addLearner, listMembers, promoteLearner, removeMember } from '#store/etcd/members.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { InstallHost, InstallContext } from '#install/context.ts';
-import { tryTool } from '#install/machine/facts.ts';
-import { requireRoot } from '#install/machine/machine.ts';
+import { readMachine, tryTool } from '#install/machine/facts.ts';
+import { changeMachine, requireRelease, requireRoot } from '#install/machine/machine.ts';
 import type { StoreCa } from '#install/store/certificates.ts';
 import { changeSettings } from '#install/machine/settings.ts';
 import { moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
@@ -42,7 +42,7 @@ interface WithEtcd {
   isGiven: boolean;
 }
 
-const steps = { check, share, move, join: joinEtcd, update, expel, leave };
+const steps = { check, checkIngress, prepareIngress, share, move, join: joinEtcd, update, expel, leave };
 export type Steps = typeof steps;
 
 export async function serveStep(context: InstallContext, host: InstallHost, request: Uint8Array): Promise<number> {
@@ -73,6 +73,20 @@ async function check(_: Here, { isGiven }: WithEtcd): Promise<{ troubles: Troubl
   return {
     troubles: [...troubles, failure(why, 'get a current release of etcd for this architecture, and name its program with --etcd FILE')],
   };
+}
+
+async function checkIngress(_: Here, _input: object): Promise<{ troubles: Trouble[]; missing: string[] }> {
+  const { missing, troubles } = planIngressNode(await readMachine(), await hasTool('apt-get'));
+  return { troubles, missing };
+}
+
+/** Frees and opens the ports of routes, and returns what it has changed. */
+async function prepareIngress(_: Here, _input: object): Promise<string[]> {
+  const { changes, troubles } = planIngressNode(await readMachine(), false);
+  const failed = troubles.find(({ result }) => result === 'fail');
+  if (failed) throw new PhotonError('unsupported', failed.message, { next: failed.advice });
+  for (const change of changes) await changeMachine(change, await requireRelease());
+  return changes.map(describeMachineChange);
 }
 
 function share(_: Here, _input: object): Promise<files.Shared> {

@@ -116,7 +116,12 @@ async function examine(
   }
 }
 
-async function confirmPackages({ terminal }: InstallContext, targets: readonly Target[], yes: boolean): Promise<void> {
+/** Asks before packages are installed. Throws `invalid_argument` unless the operator agrees. */
+export async function confirmPackages(
+  { terminal }: InstallContext,
+  targets: readonly Pick<Target, 'missing' | 'shell'>[],
+  yes: boolean,
+): Promise<void> {
   const lacking = targets.filter(({ missing }) => missing.length > 0);
   if (yes || lacking.length === 0) return;
   const text = lacking.map(({ missing, shell }) => `${shell.name} lacks ${missing.join(', ')}`).join('\n');

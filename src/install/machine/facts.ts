@@ -71,7 +71,7 @@ export async function readMachine(): Promise<MachineFacts> {
 async function readNode(): Promise<MachineFacts['node']> {
   const text = await diskFiles.read(defaultConfigFile);
   if (text === undefined) return undefined;
-  let settings: { data_dir?: string; docker?: { network_pool?: string } };
+  let settings: { data_dir?: string; docker?: { network_pool?: string }; caddy?: { mode?: string } };
   try {
     settings = parse(text);
   } catch {
@@ -79,7 +79,7 @@ async function readNode(): Promise<MachineFacts['node']> {
     return undefined;
   }
   const servesRoutes = await isAccepted(connect(pathsOf(settings.data_dir ?? defaultDataDir).caddySocket));
-  return { networkPool: settings.docker?.network_pool ?? defaultNetworkPool, servesRoutes };
+  return { networkPool: settings.docker?.network_pool ?? defaultNetworkPool, servesRoutes, caddyMode: settings.caddy?.mode };
 }
 
 /** Checks whether a new connection is accepted, and ends it. */

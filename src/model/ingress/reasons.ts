@@ -106,7 +106,7 @@ export const ingressReasons = {
     () => 'this node has the role ingress, and caddy.mode is off in the configuration of its agent',
     "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
   ),
-  caddy_unreachable: failure("check that Caddy runs on the node, and its admin address in the agent's configuration"),
+  caddy_unreachable: failure("check that Caddy is installed and runs on the node, and its admin address in the agent's configuration"),
   caddy_refused: failure("read Caddy's log on the node"),
   caddy_too_old: row(
     {},

@@ -41,6 +41,9 @@ export function routeText({ host, listen, path = '/', protocol = 'tcp' }: Route)
 
 export const ingressRole = 'ingress';
 
+/** Reasons of conditions that prevent a node from serving routes. */
+export const routeProblems: ReadonlySet<string> = new Set(['caddy_off', 'caddy_unreachable', 'caddy_refused', 'port_taken']);
+
 /** Returns the addresses at which Caddy listens. With nothing to serve, it leaves its ports to apps. */
 export function caddyAddressesOf(table: IngressTable, { listen }: { listen: readonly string[] }): string[] {
   if (table.routes.length === 0 && !table.dashboard && !table.floating) return [];

@@ -12,7 +12,7 @@ import { listHostCertificates } from '#ops/ingress/tls.ts';
 
 /** The context of operations on credentials. */
 export interface CredentialsContext extends OpContext {
-  /** A person's store has no access to these records, so they come with the person. `urls`: of the API, as the person reaches it. */
+  /** A person's store has no access to these records, so they come with the person. `urls`: of the API, first the one in use. */
   logins: { credentials: Credentials; holder: Holder; urls: () => Promise<string[]> };
 }
 
@@ -101,17 +101,18 @@ export function deletePasskey(context: CredentialsContext, { id }: { id: string 
 }
 
 /**
- * Creates a link that logs a browser in once, with the caller's roles. Throws `api_unreachable` if no controller runs.
+ * Creates a link that logs a browser in once, with the caller's roles. `controllers`: the other addresses at which it works.
+ * Throws `api_unreachable` if no controller runs.
  * @role viewer for stacks, changes, secret
  */
-export async function createLoginLink(context: CredentialsContext): Promise<{ url: string; expires_at: string }> {
+export async function createLoginLink(context: CredentialsContext): Promise<{ url: string; controllers: string[]; expires_at: string }> {
   const { credentials, holder, urls } = context.logins;
-  const url = (await publicUrlOf(context)) ?? (await urls())[0];
+  const [url, ...controllers] = new Set([(await publicUrlOf(context)) ?? [], await urls()].flat());
   if (url === undefined)
     throw new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
   const { record, secret } = await credentials.create({ type: 'link', ...holder });
   // A browser sends the fragment to no server, and in no Referer.
-  return { url: `${url}/login#${secret}`, expires_at: record.expires_at };
+  return { url: `${url}/login#${secret}`, controllers, expires_at: record.expires_at };
 }
 
 /** Returns the dashboard's host name, once a node has its certificate. */

@@ -101,11 +101,16 @@ const always: readonly StoreLimit[] = [
 /** Limits that no other version or setting removes. */
 export const unavoidable: ReadonlySet<string> = new Set(always.map(({ id }) => id));
 
+/** The versions without any of the flaws. */
+export const fixedEtcd = '3.5.36, 3.6.14, 3.7.1 or newer';
+
+export const isFlawed = (version: string): boolean => flaws.some(({ mended }) => !hasFix(version, mended));
+
 /** Returns the limits of this store, most severe first. */
 export function storeLimits({ version, peerUrls }: StoreFacts): StoreLimit[] {
   if (isEmbedded({ peerUrls })) return always.filter(({ id }) => !ofEtcdOnly.has(id));
   const found = flaws.filter(({ mended }) => !hasFix(version, mended));
-  const upgrade = `Upgrade etcd ${version} to 3.5.36, 3.6.14, 3.7.1 or later`;
+  const upgrade = `Upgrade etcd ${version} to ${fixedEtcd}`;
   const open = peerUrls.length > 1 && peerUrls.some((url) => url.startsWith('http:'));
   return [...found.map(({ id, message }) => ({ id, message, next: upgrade })), ...(open ? [openPeers] : []), ...always];
 }

@@ -40,12 +40,15 @@ test('a member leaves only with a quorum before and after', () => {
   assert.deepEqual(['u', 'uu', 'uuu', 'uuj', 'uuuuu', 'uxx'].map(membersOf).map(toleranceOf), [0, 0, 1, 0, 2, -1]);
 });
 
-test('a flawed etcd needs the flag; an ancient one, or another series than that of the members, is always refused', () => {
-  checkVersions(['3.6.14', '3.6.15'], ['3.6.2'], false);
-  checkVersions(['3.4.23'], [], true);
-  assert.throws(() => checkVersions(['3.6.14', '3.6.13'], [], false), /3\.6\.13 has known flaws/);
-  assert.throws(() => checkVersions(['3.3.27'], [], true), /too old/);
-  assert.throws(() => checkVersions(['3.6.14'], ['3.5.36'], true), /mix etcd 3\.5 and 3\.6/);
+test('a flawed etcd gets one warning; an ancient one, or another series than that of the members, is refused', () => {
+  const running = (version: string): Member[] => membersOf('uuu').map((member) => ({ ...member, version }));
+  const warned = (...input: Parameters<typeof checkVersions>): string[] =>
+    checkVersions(...input).map((one) => `${one.result} ${one.message}`);
+  assert.deepEqual(warned(['3.6.14', '3.6.15'], [{ ip: '1', isEmbedded: true, state: 'leader', version: '3.5.0' }]), []);
+  assert.match(warned(['3.4.23', '3.4.23'], embedded).join('\n'), /^warn etcd 3\.4\.23 has known flaws.*$/);
+  assert.match(warned(['3.6.14'], running('3.6.13')).join('\n'), /^warn etcd 3\.6\.13 has/);
+  assert.throws(() => checkVersions(['3.3.27'], embedded), /too old/);
+  assert.throws(() => checkVersions(['3.6.14'], running('3.5.36')), /mix etcd 3\.5 and 3\.6/);
 });
 
 test("a new controller keeps all settings but the other machine's addresses", () => {

@@ -1,8 +1,9 @@
 // Decides which changes of the control plane are safe, and the settings of its machines. Each runs a member of etcd and a controller.
-// Guarantees: refuses a change without a quorum before and after it, and an etcd with a known flaw unless the operator allows that.
+// Guarantees: refuses a change without a quorum before and after it.
 import { PhotonError } from '#model/core/errors.ts';
 import { etcdPaths, installPaths, installPorts } from '#model/install/installation.ts';
-import { type StoreLimit, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
+import { fixedEtcd, isFlawed } from '#plan/access/etcd-caveats.ts';
+import type { Trouble } from '#plan/core/finding.ts';
 import { storeFiles } from '#plan/store/store-tls.ts';
 import type { MachineFacts } from './facts.ts';
 import { failure, type MachineChange, type Planned, planMachine, warning } from './machine-checks.ts';
@@ -67,23 +68,18 @@ export function planRemove(members: readonly Member[], ip: string): Member[] {
 
 const seriesOf = (version: string): string => version.split('.', 2).join('.');
 
-/** Lists what these versions of etcd cannot prevent, the flaws first. */
-export function etcdLimitsOf(versions: readonly string[]): StoreLimit[] {
-  const limits = versions.flatMap((version) => storeLimits({ version, peerUrls: ['https:'] }));
-  const unique = [...new Map(limits.map((limit) => [limit.id, limit])).values()];
-  return unique.sort((a, b) => Number(unavoidable.has(a.id)) - Number(unavoidable.has(b.id)));
-}
-
-/** Checks that members with the `added` versions may join those that are `running`. Throws `invalid_argument` otherwise. */
-export function checkVersions(added: readonly string[], running: readonly string[], allowOld: boolean): void {
-  const advice = 'Name etcd 3.5.36, 3.6.14, 3.7.1 or newer with --etcd FILE';
+/** Checks that etcd in the `added` versions may join the members, and returns a warning about flaws. Throws `invalid_argument`. */
+export function checkVersions(added: readonly string[], members: readonly Member[]): Trouble[] {
+  if (added.length === 0) return [];
   const ancient = added.find((version) => /^([0-2]\.|3\.[0-3]\.)/.test(version));
-  if (ancient !== undefined) throw refusal(`etcd ${ancient} is too old`, advice);
-  const series = [...new Set([...running, ...added].map(seriesOf))];
+  if (ancient !== undefined) throw refusal(`etcd ${ancient} is too old`, `Name etcd ${fixedEtcd} with --etcd FILE`);
+  const all = [...members.flatMap(({ isEmbedded, version }) => (isEmbedded ? [] : (version ?? []))), ...added];
+  const series = [...new Set(all.map(seriesOf))];
   if (series.length > 1) throw refusal(`the members would mix etcd ${series.join(' and ')}`, `Name etcd ${series[0]} with --etcd FILE`);
-  const flawed = added.find((version) => etcdLimitsOf([version]).some(({ id }) => !unavoidable.has(id)));
-  if (flawed !== undefined && !allowOld)
-    throw refusal(`etcd ${flawed} has known flaws in its permissions`, `${advice}. To accept the flaws, add --allow-old-etcd`);
+  const flawed = [...new Set(all.filter(isFlawed))];
+  if (flawed.length === 0) return [];
+  const message = `etcd ${flawed.join(', ')} has known flaws: a compromised node can bypass its permissions`;
+  return [warning(message, `update to etcd ${fixedEtcd}: docs/control-plane.md#update-etcd`)];
 }
 
 /** Checks a machine that gets a member. `hasEtcdUnit`: the unit of etcd's own package is enabled or runs. */

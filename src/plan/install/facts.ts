@@ -26,7 +26,7 @@ export interface MachineFacts {
   /** An active firewall. `rules`: for ufw, as `ufw show added` prints them. */
   firewall?: { name: 'ufw'; rules: string } | { name: 'firewalld' | 'pve-firewall' | 'nftables' };
   /** Absent until the agent has settings. `networkPool`: the range of its containers. `servesRoutes`: its Caddy runs. */
-  node?: { networkPool: string; servesRoutes: boolean };
+  node?: { networkPool: string; servesRoutes: boolean; caddyMode?: string | undefined };
   /** The programs with settings on this machine. */
   configured: readonly UnitProgram[];
   /** The programs whose unit is that of the current release, is enabled, and runs. */

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { parseSubnet, type Subnet } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
 import { type InstallRequest, planInstall } from './install.ts';
-import { planMachine, startablePrograms } from './machine-checks.ts';
+import { planIngressNode, planMachine, startablePrograms } from './machine-checks.ts';
 
 const all = ['photoncloud-chainfire', 'photoncloud-controller', 'photoncloud-agent'] as const;
 const networks = (...cidrs: string[]): Subnet[] => cidrs.flatMap((cidr) => parseSubnet(cidr) ?? []);
@@ -190,4 +190,23 @@ test('Docker from a snap, or without a common API version, fails a new installat
   });
   assert.match(text, /^fail: Docker 19.03.15 supports the API versions 1.12 to 1.40/);
   assert.ok(!names.includes('start_docker'));
+});
+
+test("a node that gets the role ingress needs Caddy, free ports and its owner's consent", () => {
+  const node = { networkPool: '10.210.0.0/16', servesRoutes: false };
+  const planned = (facts: Partial<MachineFacts>, canInstall = true): string => {
+    const { changes, missing, troubles } = planIngressNode({ ...fresh, configured: ['photoncloud-agent'], node, ...facts }, canInstall);
+    return [...missing, ...troubles.map(({ message, result }) => `${result}: ${message}`), ...changes.flatMap(Object.values)].join('; ');
+  };
+  const listeners = [{ port: 443, owner: 'nginx.service' }];
+  assert.equal(planned({}), '');
+  assert.equal(planned({ missingTools: ['caddy'] }), 'caddy');
+  assert.match(planned({ missingTools: ['caddy'] }, false), /^fail: caddy is not installed/);
+  assert.match(planned({ missingTools: ['caddy'], listeners }), /^caddy; fail: port 443 is in use by nginx/);
+  assert.equal(planned({ caddyUnit: { isUnused: true } }), 'disable_caddy_unit');
+  assert.match(planned({ caddyUnit: { isUnused: false } }), /^fail: port 80 is in use by caddy.service[^;]*$/);
+  assert.equal(planned({ caddyUnit: { isUnused: true }, listeners, node: { ...node, caddyMode: 'external' } }), '');
+  assert.match(planned({ missingTools: ['caddy'], node: { ...node, caddyMode: 'off' } }), /^fail: caddy.mode is off/);
+  assert.equal(planned({ firewall: { name: 'ufw', rules: 'ufw allow from 10.210.0.0/16' } }), 'open_firewall; allow 80/tcp,allow 443/tcp');
+  assert.equal(planned({ firewall: { name: 'firewalld' } }), 'warn: firewalld is active');
 });

@@ -33,7 +33,7 @@ export interface MachineRole {
 }
 
 export const daemonJson = '/etc/docker/daemon.json';
-const withoutRoutes = 'or serve no routes here: install --no-ingress, or node add without the role ingress';
+const withoutRoutes = 'or serve no routes here: --no-ingress, or node add without the role ingress';
 const [leastBytes, fewBytes] = [2 ** 29, 5 * 2 ** 30];
 
 const portsOf: Partial<Record<UnitProgram, number[]>> = {
@@ -61,6 +61,21 @@ export function planMachine(facts: MachineFacts, role: MachineRole): Planned<Mac
     { troubles: checkVersions(facts, served) },
   ];
   return { troubles: parts.flatMap(({ troubles = [] }) => troubles), changes: parts.flatMap(({ changes = [] }) => changes) };
+}
+
+/** Checks a node that gets the role ingress. `missing`: the packages to install first, if that is possible. */
+export function planIngressNode(facts: MachineFacts, canInstall: boolean): Planned<MachineChange> & { missing: string[] } {
+  const { firewall, missingTools, node } = facts;
+  const role = { programs: [], isIngress: true };
+  const isManaged = node?.caddyMode === undefined || node.caddyMode === 'managed';
+  const missing = isManaged && canInstall && missingTools.includes('caddy') ? ['caddy'] : [];
+  const later = { ...facts, missingTools: missingTools.filter((tool) => !missing.includes(tool)) };
+  const { changes, troubles }: Planned<MachineChange> = isManaged ? planPorts(later, role) : { changes: [], troubles: [] };
+  if (node?.caddyMode === 'off')
+    troubles.push(failure(`caddy.mode is off in ${defaultConfigFile}`, `remove that line and restart the agent, ${withoutRoutes}`));
+  if (firewall && firewall.name !== 'ufw')
+    troubles.push(warning(`${firewall.name} is active`, `let it accept the TCP ports ${routePorts.join(' and ')}`));
+  return { missing, troubles, changes: [...changes, ...(planFirewall(facts, role).changes ?? [])] };
 }
 
 function checkSystem(facts: MachineFacts): Trouble[] {

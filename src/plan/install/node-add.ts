@@ -105,7 +105,7 @@ const besideDocker = [
 ];
 
 /** Returns a script that installs missing packages and keeps the machine's settings. It prints `WARN …` for each failed optional one. */
-export function packagesScript({ isProxmox, missing }: RemoteMachine): string {
+export function packagesScript({ isProxmox, missing }: Pick<RemoteMachine, 'isProxmox' | 'missing'>): string {
   // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual machines.
   const keepRules = 'echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; echo 1 >/proc/sys/net/ipv4/ip_forward';
   const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300';

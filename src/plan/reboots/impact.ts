@@ -13,6 +13,8 @@ export type RebootStep = RollingReboot['steps'][number];
 export interface Voter {
   hosts: string[];
   isHealthy: boolean;
+  /** Absent if it was not asked, or does not answer. */
+  version?: string;
 }
 
 export function runsOn({ hosts }: Voter, { hostname = '', ip }: Node): boolean {

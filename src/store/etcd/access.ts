@@ -153,24 +153,24 @@ export class StoreAccess {
     });
   }
 
-  /** Asks each member with a vote whether it has a leader. */
+  /** Asks each member with a vote whether it has a leader, and for its version. */
   async voters(): Promise<Voter[]> {
     const { members } = await this.#call('list the members', '', ({ cluster }, limit) => cluster.memberList({}, limit));
     const voters = members.filter(({ isLearner }) => !isLearner);
     return Promise.all(
       voters.map(async ({ clientURLs, peerURLs }) => ({
         hosts: [...clientURLs, ...peerURLs].flatMap((url) => URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? []),
-        isHealthy: voters.length === 1 || (await this.#hasLeader(clientURLs).catch(() => false)),
+        ...(voters.length === 1 ? { isHealthy: true } : await this.#askMember(clientURLs).catch(() => ({ isHealthy: false }))),
       })),
     );
   }
 
-  async #hasLeader(endpoints: string[]): Promise<boolean> {
+  async #askMember(endpoints: string[]): Promise<Omit<Voter, 'hosts'>> {
     const { contact: _contact, currentEndpoints: _current, ...options } = this.#options;
     const member = new EtcdConnection({ ...options, endpoints });
     const call = { what: 'ask a member for its leader', where: '', attemptMs: callMs.attemptMs };
-    const { leader } = await member.call(call, readStatus).finally(() => member.close());
-    return leader !== '0';
+    const { leader, version } = await member.call(call, readStatus).finally(() => member.close());
+    return { isHealthy: leader !== '0', version };
   }
 
   close(): void {

@@ -39,7 +39,7 @@ export function addDoctorCommand(program: Command, env: Environment): void {
     .addArgument(
       new Argument(
         '[topics...]',
-        'topics to check; by default cert, store and machine. ingress fetches each route, network tries each pair of nodes, os asks each node',
+        'topics to check; by default cert, store and machine, and availability if the store has several members. ingress fetches each route, network tries each pair of nodes, os asks each node',
       ).choices(topics),
     )
     .option('--node <node>', 'check only this node in network and os; repeat it for more', collect)

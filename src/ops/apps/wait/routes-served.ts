@@ -7,7 +7,7 @@ import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingre
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Claim } from '#plan/ingress/cluster/claim.ts';
 import { describeConflict, settleRoutes } from '#plan/ingress/cluster/routes.ts';
-import { ingressRole } from '#model/ingress/routes.ts';
+import { ingressRole, routeProblems } from '#model/ingress/routes.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
@@ -68,9 +68,6 @@ export function routeChecker(clusterId: string): (mirror: Mirror, service: strin
   };
 }
 
-/** Conditions that prevent a node from serving routes. */
-const problems: ReadonlySet<string> = new Set(['caddy_off', 'caddy_unreachable', 'caddy_refused', 'port_taken']);
-
 function missingStream({ missing, refused }: StreamStates): { text: string; advice: string } | undefined {
   const [first] = [...refused.map((reason) => ({ node: undefined, reason })), ...missing];
   if (!first) return undefined;
@@ -89,7 +86,7 @@ function missingRoute(
       advice: adviceOn('no_ingress', { edit: editCommand('node', 'NODE') }),
     };
   for (const { node, table } of ingress) {
-    const problem = node.conditions?.find(({ reason }) => problems.has(reason));
+    const problem = node.conditions?.find(({ reason }) => routeProblems.has(reason));
     const served = ({ host, options, path, service }: Claim): boolean =>
       node.ingress_revision === table.revision &&
       // If another process uses the port of a route, Caddy still loads the table but answers 503 for this route.

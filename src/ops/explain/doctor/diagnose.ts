@@ -17,6 +17,7 @@ import { listKind, readOne } from '#ops/store/read.ts';
 import { inspectStore } from '#ops/store/inspect.ts';
 import { askFloatingAddress, type FetchRoute, fetchRoutes } from './routes.ts';
 import { known } from '#ops/store/known.ts';
+import { readSinglePoints } from './single-points.ts';
 import { readSystems, tryPairs } from './nodes.ts';
 import { recordsIn, keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
@@ -59,8 +60,14 @@ export async function diagnoseCluster(
   };
   const pairs = requested.includes('network') && { pairs: await askAgents(context, store.nodes, named, tryPairs) };
   const systems = requested.includes('os') && { systems: await askAgents(context, store.nodes, named, readSystems) };
-  const facts = { nowMs: context.clock.now(), ...machine, ...ingress, ...pairs, ...systems, store: { ...store, isOwn } };
-  return diagnose(facts, requested.length === 0 ? usualTopics : requested);
+  const asksMembers = requested.length === 0 || requested.some((topic) => topic === 'store' || topic === 'availability');
+  const voters = asksMembers ? await inspectStore(context, (inspector) => inspector.voters()) : undefined;
+  // With one member, the operator has not asked for high availability.
+  const hasMembers = voters && isKnown(voters) && voters.value.length > 1;
+  const asked = requested.length > 0 ? requested : [...usualTopics, ...(hasMembers ? (['availability'] as const) : [])];
+  const points = asked.includes('availability') && !store.isNode && { singlePoints: await known(() => readSinglePoints(context, voters)) };
+  const facts = { nowMs: context.clock.now(), ...machine, ...ingress, ...pairs, ...systems, ...points };
+  return diagnose({ ...facts, store: { ...store, isOwn, voters } }, asked);
 }
 
 async function askAgents<T>(

@@ -71,4 +71,11 @@ export const tour: Tour = async (ops, context) => {
   assert.equal((await ops.clusterStatus(full)).findings[0]?.reason, 'store_full');
   assert.ok((await ops.explainSubject(full, { subject: 'web' })).blocked.some(({ reason }) => reason === 'store_full'));
   assert.equal((await ops.diagnoseCluster(full, {})).find(({ check }) => check === 'store_space')?.result, 'fail');
+
+  const hasAvailability = async (members: number, ...topics: 'availability'[]): Promise<boolean> => {
+    const voters = () => Promise.resolve(Array.from({ length: members }, (_, at) => ({ hosts: [`10.0.0.${at}`], isHealthy: true })));
+    const findings = await ops.diagnoseCluster({ ...full, inspector: { ...full.inspector, voters } }, { topics });
+    return findings.some(({ check, message }) => check === 'availability' && message.includes('web (not ready)'));
+  };
+  assert.deepEqual([await hasAvailability(1), await hasAvailability(1, 'availability'), await hasAvailability(3)], [false, true, true]);
 };

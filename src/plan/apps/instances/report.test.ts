@@ -433,6 +433,24 @@ test('the conditions of a node follow from its snapshot', () => {
   assert.equal(found.find(({ reason }) => reason === 'engine_unreachable')?.details?.['advice'], 'Allow it');
 });
 
+test('an ingress node whose Caddy does not start or keeps exiting reports that, until it has no routes', () => {
+  const { caddy } = nodeState();
+  const waits = new Map([['caddy', wait('process_failed')]]);
+  const reasonsOf = (snapshot: NodeSnapshot): string[] => nodeConditionsOf(snapshot, planNode(snapshot)).map(({ reason }) => reason);
+  const absent = { ...caddy, mode: 'managed', process: { known: true, value: { state: 'absent', failures: 0 } } } as const;
+  assert.deepEqual(reasonsOf(nodeState({ waits, caddy: { ...absent, table: { revision: 1, listen: [], routes: [] } } })), [
+    'caddy_unreachable',
+  ]);
+  assert.deepEqual(reasonsOf(nodeState({ waits, caddy: absent })), []);
+  const exited = (failures: number): NodeSnapshot['caddy'] => ({
+    ...absent,
+    table: { revision: 1, listen: [], routes: [] },
+    running: { known: false, reason: 'refused' },
+    process: { known: true, value: { state: 'exited', failures } },
+  });
+  assert.deepEqual([reasonsOf(nodeState({ caddy: exited(1) })), reasonsOf(nodeState({ caddy: exited(3) }))], [[], ['caddy_unreachable']]);
+});
+
 test('a node reports a required driver that is disabled, and a missing token', () => {
   const off = { docker: undefined, process: undefined };
   const typesOf = (snapshot: NodeSnapshot): string[] =>

@@ -344,6 +344,20 @@ function isStillPlanned({ busy, waits }: NodeSnapshot, { actions, blocked }: Nod
   return busy.has(key) || actions.some((one) => one.key === key) || blocked.some(({ reason }) => reason === waits.get(key)?.code);
 }
 
+/** Returns why Caddy does not run, or lacks the routes. */
+function* caddyProblems(snapshot: NodeSnapshot, plan: NodePlan): Generator<[AgentCondition, Reason]> {
+  const wait = isStillPlanned(snapshot, plan, 'caddy') ? snapshot.waits.get('caddy') : undefined;
+  if (wait?.code === 'caddy_refused') yield [wait.code, reasonOfFailure(wait)];
+  if (wait?.code === 'process_failed') yield ['caddy_unreachable', reasonOf('caddy_unreachable', { problem: wait.message })];
+  const { process, running, table } = snapshot.caddy;
+  if (table && !running.known && process.known && (process.value.failures ?? 0) >= downAfterExits)
+    yield ['caddy_unreachable', reasonOf('caddy_unreachable', { problem: 'Caddy exits repeatedly' })];
+  for (const blocked of plan.blocked) {
+    const reason = readReason(blocked.reason, blocked.details);
+    if (reason?.code === 'caddy_off' || reason?.code === 'caddy_unreachable') yield [reason.code, reason];
+  }
+}
+
 /** Returns the node's current problems. */
 export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionView[] {
   const found: ConditionView[] = [];
@@ -372,13 +386,9 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
     // A refused certificate does not matter after its service has left the node.
     if (here.has(key) && (wait.code.startsWith('api_') || wait.code === 'certificate_invalid' || wait.code === 'invalid_config'))
       add('certificate_failed', reasonOfFailure(wait));
-    if (wait.code === 'caddy_refused' && isStillPlanned(snapshot, plan, key)) add('caddy_refused', reasonOfFailure(wait));
     if (key.startsWith('process/')) add('sidecar_down', reasonOfFailure(wait));
   }
-  for (const blocked of plan.blocked) {
-    const reason = readReason(blocked.reason, blocked.details);
-    if (reason?.code === 'caddy_off' || reason?.code === 'caddy_unreachable') add(reason.code, reason);
-  }
+  for (const [type, reason] of caddyProblems(snapshot, plan)) add(type, reason);
   const { features, running, table } = snapshot.caddy;
   if (running.known && table?.proxies?.proxy_protocol && !features?.includes('proxy_protocol'))
     add('caddy_too_old', reasonOf('caddy_too_old'));

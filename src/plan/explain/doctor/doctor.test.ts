@@ -506,6 +506,16 @@ describe('doctor', () => {
         ['open_peers', 'warn', /in plaintext/, /./],
       ],
       [
+        'a flawed etcd on another member than the one that has answered',
+        ({ store }) => void Object.assign(store, { voters: { value: [{ hosts: ['b'], isHealthy: true, version: '3.6.13' }] } }),
+        ['open_watches', 'warn', /./, /Upgrade etcd 3\.6\.13/],
+      ],
+      [
+        'a single point of failure',
+        (facts) => void Object.assign(facts, { singlePoints: { value: [{ part: 'store', message: 'one member', advice: 'add two' }] } }),
+        ['availability', 'warn', /^one member$/, /^add two$/],
+      ],
+      [
         'a broken record',
         ({ store }) => void Object.assign(store, { broken: ['photoncloud/x'] }),
         ['records', 'warn', /photoncloud\/x: .* was skipped/, /^fix the record/],

@@ -16,11 +16,12 @@ import { checkMachine } from './machine.ts';
 import { checkNetwork } from './network.ts';
 import { checkOs } from './os.ts';
 import { checkPairs } from './pairs.ts';
+import { noSinglePoint, type SinglePoint } from './single-points.ts';
 import { checkBackups, checkMasterKey, checkStore } from './store.ts';
 
 /** They send no request to an app. */
 export const usualTopics = ['cert', 'store', 'machine'] as const;
-export const topics = [...usualTopics, 'ingress', 'network', 'os'] as const;
+export const topics = [...usualTopics, 'availability', 'ingress', 'network', 'os'] as const;
 export type Topic = (typeof topics)[number];
 
 const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> = {
@@ -32,6 +33,7 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
     ...checkBackupTargets(store),
   ],
   machine: checkHost,
+  availability: ({ singlePoints }) => ofNodes('availability', singlePoints, checkAvailability),
   ingress: (facts) => (facts.ingress ? [...checkIngress(facts.ingress), ...checkFloatingAddress(facts)] : []),
   network: ({ pairs }) => ofNodes('pairs', pairs, checkPairs),
   os: ({ systems }) => ofNodes('os', systems, checkOs),
@@ -58,6 +60,11 @@ export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[]
 function ofNodes<T>(name: string, facts: Known<T> | undefined, check: (value: T) => Finding[]): Finding[] {
   if (!facts) return [];
   return isKnown(facts) ? check(facts.value) : checkFindings(name, [notChecked(facts)], 0, '');
+}
+
+function checkAvailability(points: readonly SinglePoint[]): Finding[] {
+  const troubles = points.map(({ advice, message }) => ({ result: 'warn' as const, message, advice }));
+  return checkFindings('availability', troubles, 1, noSinglePoint);
 }
 
 function checkCertificates(facts: DoctorFacts): Finding[] {

@@ -16,7 +16,9 @@ import type { ShareUsage } from '#plan/store/share-limits.ts';
 import type { Known } from '#plan/core/finding.ts';
 import type { IngressFacts, RouteAnswer } from './ingress.ts';
 import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
+import type { Voter } from '#plan/reboots/impact.ts';
 import type { PairFacts } from './pairs.ts';
+import type { SinglePoint } from './single-points.ts';
 
 /** Everything that `diagnose` reads. */
 export interface DoctorFacts {
@@ -30,6 +32,7 @@ export interface DoctorFacts {
   /** To a request for the floating address; absent if none was sent. */
   floatingAnswer?: RouteAnswer | undefined;
   pairs?: Known<PairFacts>;
+  singlePoints?: Known<readonly SinglePoint[]>;
   /** By node. */
   systems?: Known<ReadonlyMap<string, Known<OsFacts>>>;
 }
@@ -108,6 +111,7 @@ export interface StoreFacts {
   masterKeys?: Known<MasterKeys | undefined>;
   /** The configuration of etcd. */
   access: Known<StoreAccessFacts>;
+  voters?: Known<readonly Voter[]> | undefined;
   /** People with access; only this one if it may not list the others. */
   people: Known<readonly StorePerson[]>;
   /** Whether the store refuses all clients except root and processes of its own user. */

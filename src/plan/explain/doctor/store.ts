@@ -54,12 +54,13 @@ function checkTrust({ controllers, format }: StoreFacts): Finding[] {
   return checkFindings('store_trust', troubles, troubles.length, 'the controllers trust the store');
 }
 
-function checkUse({ access, nodes, people, isOwn, isNode }: StoreFacts): Finding[] {
+function checkUse({ access, nodes, people, isOwn, isNode, voters }: StoreFacts): Finding[] {
   if (!isKnown(access)) return checkFindings('store_access', [notChecked(access)], 1, '');
   const name = nameOfStore(access.value);
+  const versions = voters && isKnown(voters) ? voters.value.flatMap(({ version }) => version ?? []) : [];
   return [
     ...checkSpace(access.value, nodes),
-    ...checkAccess(name, access.value, isOwn),
+    ...checkAccess(name, access.value, isOwn, versions),
     ...(access.value.isOn && !isNode ? checkPeople(people) : []),
   ];
 }
@@ -95,10 +96,12 @@ function checkPeople(people: StoreFacts['people']): Finding[] {
   );
 }
 
-function checkAccess(name: string, access: StoreAccessFacts, isOwn: boolean): Finding[] {
+/** `versions`: of the other members too, as a client can choose the one with a flaw. */
+function checkAccess(name: string, access: StoreAccessFacts, isOwn: boolean, versions: readonly string[]): Finding[] {
   if (!access.isOn && isOwn) return checkFindings('store_access', [], 1, `${name} accepts only root and its own user on this machine`);
   if (!access.isOn) return checkFindings('store_access', [troubleOf(reasonOf('store_open', { store: name }))], 1, '');
-  const limits = storeLimits(access).flatMap(({ id, message, next = '' }) =>
+  const all = [access.version, ...versions].flatMap((version) => storeLimits({ ...access, version }));
+  const limits = [...new Map(all.map((limit) => [limit.id, limit])).values()].flatMap(({ id, message, next = '' }) =>
     checkFindings(id, [unavoidable.has(id) ? undefined : { result: 'warn', message, advice: next }], 1, `known limit: ${message}`),
   );
   return [...checkFindings('store_access', [], 1, `${name} authenticates clients and restricts each to its own keys`), ...limits];

@@ -1,0 +1,174 @@
+// Lists what would not survive the loss of one machine. Pure.
+// Guarantees: counts only what works now. What could not be read is listed too, so an empty list is a promise.
+import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import { isLoopback } from '#model/core/address.ts';
+import type { Node, Service } from '#model/core/generated.ts';
+import { ingressRole, routeProblems } from '#model/ingress/routes.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
+import { isMachineFile, shareableVolumes } from '#model/volumes/mounts.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { isKnown, type Known, type Unknown } from '#plan/core/finding.ts';
+import type { HostCertificate } from '#plan/explain/why/https.ts';
+import { machineOf } from '#plan/nodes/node-health.ts';
+import { readyInstancesOf, type Voter } from '#plan/reboots/impact.ts';
+import { mayWrite } from '#plan/volumes/placement.ts';
+
+/** A single point of failure, or a part that could not be checked. */
+export interface SinglePoint {
+  part: 'store' | 'controllers' | 'ingress' | 'address' | 'replicas' | 'data' | 'records';
+  message: string;
+  advice: string;
+}
+
+export const noSinglePoint = 'the store, controllers, routes, services and data survive the loss of any one machine';
+
+const addMembers = 'photoncloud-ctl control-plane add MACHINE MACHINE';
+const beyondStacks = {
+  unknown: 'your roles hide the machines and other stacks',
+  next: 'an operator runs photoncloud-ctl doctor availability',
+};
+
+/** Returns the single points of failure, from the control plane to the data. `voters`: the members of the store. */
+export function singlePointsOf(
+  { isPartial, tables }: Pick<ClusterSnapshot, 'isPartial' | 'tables'>,
+  voters: Known<readonly Voter[]>,
+  certificates: readonly HostCertificate[],
+): SinglePoint[] {
+  const services = [...tables.services.values()].map(({ record }) => record);
+  const { bound = [], free = [] } = Object.groupBy(services, (one) => (nodesWithData(tables, one).length > 0 ? 'bound' : 'free'));
+  const ofMachines = isPartial
+    ? [unchecked('records', beyondStacks)]
+    : [...storePoints(voters), ...controllerPoints(tables), ...ingressPoints(tables, services, certificates), ...addressPoints(tables)];
+  return [
+    ...ofMachines,
+    ...portPoints(tables, services),
+    ...replicaPoints(tables, free),
+    ...dataPoints(tables, bound),
+    ...recordPoints(tables),
+  ];
+}
+
+function unchecked(part: SinglePoint['part'], { next, unknown }: Unknown): SinglePoint {
+  return { part, message: `not checked: ${unknown}`, advice: next };
+}
+
+function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
+  if (!isKnown(voters)) return [unchecked('store', voters)];
+  const all = voters.value;
+  if (all.length <= 1) return [{ part: 'store', message: 'the store has one member', advice: addMembers }];
+  const healthy = all.filter(({ isHealthy }) => isHealthy);
+  const needed = [...new Set(healthy.flatMap(({ hosts }) => hosts))].filter(
+    (host) => healthy.filter(({ hosts }) => !hosts.includes(host)).length <= all.length / 2,
+  );
+  if (healthy.length > 0 && needed.length === 0) return [];
+  const message = `the store has no quorum without ${needed.join(' or ') || 'its members'}; healthy members: ${healthy.length} of ${all.length}`;
+  return [{ part: 'store', message, advice: 'repair or add members, until three machines have a healthy one: docs/control-plane.md' }];
+}
+
+function controllerPoints({ controllers, masterKeys }: ClusterTables): SinglePoint[] {
+  const key = masterKeys?.record.current;
+  const all = [...controllers.values()].map(({ record }) => record);
+  const acting = all.filter(({ distrust, master_key_ids: keys }) => !distrust && (key === undefined || keys.includes(key)));
+  // A controller without an API replaces no other.
+  const able = acting.some(({ api }) => api.length > 0) ? acting.filter(({ api }) => api.length > 0) : acting;
+  // Machines may have the same host name.
+  const machines = new Set(able.map(({ api, name = '' }) => [name.split(':')[0], ...api.map((url) => URL.parse(url)?.hostname)].join()));
+  if (machines.size > 1) return [];
+  const message = machines.size === 0 ? 'no controller works' : 'only one machine has a working controller';
+  const advice = acting.length < all.length ? 'photoncloud-ctl doctor store' : `start those of the other members, or run ${addMembers}`;
+  return [{ part: 'controllers', message, advice }];
+}
+
+/** Checks whether the Caddy of a node runs with the cluster's routes. */
+export function servesRoutes({ liveness }: Pick<ClusterTables, 'liveness'>, node: Node): boolean {
+  const isFaulty = node.conditions?.some(({ reason, type }) => routeProblems.has(reason) || type === 'sidecar_down');
+  return isIngress(node) && liveness.has(node.node_id) && node.ingress_revision !== undefined && !isFaulty;
+}
+
+const isIngress = ({ roles = [] }: Node): boolean => roles.includes(ingressRole);
+const ingressNodesOf = ({ nodes }: ClusterTables): Node[] => [...nodes.values()].map(({ record }) => record).filter(isIngress);
+const isSpread = (tables: ClusterTables, nodes: readonly string[]): boolean => new Set(nodes.map((id) => machineOf(tables, id))).size > 1;
+
+function ingressPoints(tables: ClusterTables, services: readonly Service[], certificates: readonly HostCertificate[]): SinglePoint[] {
+  const nodes = ingressNodesOf(tables);
+  const serving = nodes.filter((node) => servesRoutes(tables, node)).map(({ node_id: id }) => id);
+  const broken = nodes.find(({ node_id: id }) => !serving.includes(id));
+  const advice = broken
+    ? `photoncloud-ctl why node/${broken.node_id}`
+    : 'give more nodes the role ingress: docs/control-plane.md#serve-routes-on-every-member';
+  const point = (ids: readonly string[], what: string): SinglePoint[] =>
+    isSpread(tables, ids) ? [] : [{ part: 'ingress', message: `${ids[0] ? `only ${ids[0]}` : 'no node'} serves ${what}`, advice }];
+  const host = tables.meta?.record.dashboard_host;
+  const withDashboard = serving.filter((id) => tables.ingress.get(id)?.record.dashboard);
+  return [
+    ...(nodes.length > 0 || services.some(({ routes = [] }) => routes.length > 0) ? point(serving, 'routes') : []),
+    ...(host === undefined ? [] : point(withDashboard, host)),
+    ...(isSpread(tables, serving) ? certificatePoints(tables, certificates, serving) : []),
+  ];
+}
+
+/** Each ingress node orders its own certificates. */
+function certificatePoints(tables: ClusterTables, certificates: readonly HostCertificate[], serving: readonly string[]): SinglePoint[] {
+  const valid = certificates.filter(({ node_id: id, state }) => state === 'valid' && serving.includes(id));
+  const alone = [...Map.groupBy(valid, ({ host }) => host)].flatMap(([host, own]) => {
+    const nodes = own.map(({ node_id: id }) => id);
+    return isSpread(tables, nodes) ? [] : named(host, nodes);
+  });
+  return listing('ingress', 'these host names have a certificate on one machine only', alone, 'photoncloud-ctl tls list');
+}
+
+const hasLoadBalancer = ({ meta }: ClusterTables): boolean => (meta?.record.ingress?.trusted_proxies.length ?? 0) > 0;
+
+function addressPoints(tables: ClusterTables): SinglePoint[] {
+  if (ingressNodesOf(tables).length === 0 || hasLoadBalancer(tables)) return [];
+  const message = 'no address moves between the ingress nodes: the clients of a lost one fail';
+  return [
+    { part: 'address', message, advice: 'put a load balancer in front of them, and name it in ingress.trusted_proxies: docs/routes.md' },
+  ];
+}
+
+const named = (service: string, nodes: readonly string[]): string => `${service} (${[...new Set(nodes)].sort().join(', ') || 'not ready'})`;
+
+function listing(part: SinglePoint['part'], what: string, names: readonly string[], advice: string): SinglePoint[] {
+  return names.length === 0 ? [] : [{ part, message: `${what}: ${names.toSorted().join(', ')}`, advice }];
+}
+
+function portPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
+  const names = services.flatMap(({ name, run, stopped }) =>
+    stopped || machinePortsOf(run).every(({ addr }) => isLoopback(addr)) ? [] : name,
+  );
+  const what = 'these services publish ports at the address of their machine';
+  return hasLoadBalancer(tables) ? [] : listing('address', what, names, 'give them routes instead: docs/routes.md');
+}
+
+function replicaPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
+  const alone = services.flatMap((service) => {
+    if (service.kind === 'job' || (!isGlobal(service) && replicasOf(service) === 0)) return [];
+    const instances = [...(tables.instances.get(service.name)?.values() ?? [])];
+    const hasEnded = instances.every(({ record }) => record.state === 'completed') && (instances.length > 0 || !service.run);
+    const nodes = readyInstancesOf(tables, service.name).map(({ node_id: id }) => id);
+    return hasEnded || isSpread(tables, nodes) ? [] : named(service.name, nodes);
+  });
+  const advice = 'run them on two machines, such as with replicas: 2 and placement.max_per_node: 1';
+  return listing('replicas', 'these services have no ready instance on a second machine', alone, advice);
+}
+
+/** A record of a volume stays after its service has stopped using it. */
+function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
+  const { mode, name, replicas = 1, run } = service;
+  if (!mayWrite(run) && shareableVolumes(run).length === 0) return [];
+  const inUse = [...(volumes.get(name)?.values() ?? [])].filter(({ record }) => mode === 'global' || Number(record.slot) < replicas);
+  return inUse.flatMap(({ record }) => (record.sources.every(isMachineFile) ? [] : record.node_id));
+}
+
+function dataPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
+  const names = services.map((service) => named(service.name, nodesWithData(tables, service)));
+  const advice = 'they wait for that machine, or for a restore of their last backup: docs/volume-backups.md';
+  return listing('data', 'these services have volumes that exist on one machine only', names, advice);
+}
+
+/** Other invalid records only add points, as they count as not working. */
+function recordPoints({ invalid }: ClusterTables): SinglePoint[] {
+  const broken = [...invalid.values()].find(({ kind }) => kind === 'service' || kind === 'volume' || kind === 'cluster');
+  return broken ? [unchecked('records', { unknown: `${broken.key} is invalid`, next: 'photoncloud-ctl problems' })] : [];
+}

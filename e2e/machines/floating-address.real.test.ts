@@ -190,7 +190,7 @@ test('without the store, the address survives a power cut and a shutdown, and a 
 
 test('with three controllers, the dashboard follows the address, also away from a dead controller', async () => {
   await trustSsh(one, [two, three]);
-  await one.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add ${two.ip} ${three.ip} --etcd ${etcdProgram} --allow-old-etcd`);
+  await one.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add ${two.ip} ${three.ip} --etcd ${etcdProgram}`);
   const first = await heldByOneOf(cluster.machines);
   const others = cluster.machines.filter((machine) => machine !== first);
   await first.must('systemctl stop photoncloud-controller');

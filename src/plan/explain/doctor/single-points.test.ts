@@ -120,10 +120,21 @@ test("the dashboard's host name needs two ingress nodes with a controller", () =
 test('without a load balancer the address is listed, and without routes and ingress nodes nothing is', () => {
   const cluster = redundant();
   changeMeta(cluster, { ingress: undefined });
-  assert.match(pointsOf(cluster).join(), /^address: [^,]*$/);
+  assert.match(pointsOf(cluster).join(), /^address: no address moves[^,]*$/);
   for (const id of ['a', 'b']) changeNode(cluster, id, { roles: [] });
   assert.deepEqual(pointsOf(cluster), ['ingress: no node serves routes']);
   cluster.put('service', serviceOf('web', spread));
+  assert.deepEqual(pointsOf(cluster), []);
+});
+
+test('a floating address counts once two machines can hold it', () => {
+  const [cluster, address] = [redundant(), '10.0.0.100'];
+  changeMeta(cluster, { ingress: undefined, floating_address: address });
+  const since = '2026-12-01T00:00:00Z';
+  changeNode(cluster, 'a', { floating: { address, state: 'holding', since } });
+  changeNode(cluster, 'b', { floating: { address, state: 'waiting', since } });
+  assert.deepEqual(pointsOf(cluster), [`address: only a can hold the floating address ${address}`]);
+  changeNode(cluster, 'b', { floating: { address, state: 'standby', since } });
   assert.deepEqual(pointsOf(cluster), []);
 });
 

@@ -3,12 +3,14 @@
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import { isLoopback } from '#model/core/address.ts';
 import type { Node, Service } from '#model/core/generated.ts';
+import { floatingAddressOf } from '#model/ingress/floating-address.ts';
 import { ingressRole, routeProblems } from '#model/ingress/routes.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { isMachineFile, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isKnown, type Known, type Unknown } from '#plan/core/finding.ts';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
+import { mayHold } from '#plan/ingress/floating-address.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { readyInstancesOf, type Voter } from '#plan/reboots/impact.ts';
 import { mayWrite } from '#plan/volumes/placement.ts';
@@ -120,11 +122,17 @@ function certificatePoints(tables: ClusterTables, certificates: readonly HostCer
 const hasLoadBalancer = ({ meta }: ClusterTables): boolean => (meta?.record.ingress?.trusted_proxies.length ?? 0) > 0;
 
 function addressPoints(tables: ClusterTables): SinglePoint[] {
-  if (ingressNodesOf(tables).length === 0 || hasLoadBalancer(tables)) return [];
-  const message = 'no address moves between the ingress nodes: the clients of a lost one fail';
-  return [
-    { part: 'address', message, advice: 'put a load balancer in front of them, and name it in ingress.trusted_proxies: docs/routes.md' },
-  ];
+  const [nodes, address] = [ingressNodesOf(tables), floatingAddressOf(tables.meta?.record)];
+  if (nodes.length === 0 || (address === undefined && hasLoadBalancer(tables))) return [];
+  if (address === undefined) {
+    const message = 'no address moves between the ingress nodes: the clients of a lost one fail';
+    const advice = 'set floating_address (docs/floating-address.md), or name a load balancer in ingress.trusted_proxies';
+    return [{ part: 'address', message, advice }];
+  }
+  const able = nodes.filter((node) => node.floating?.address === address && mayHold(node) && tables.liveness.has(node.node_id));
+  const ids = able.map(({ node_id: id }) => id);
+  const message = `${ids[0] ? `only ${ids[0]}` : 'no node'} can hold the floating address ${address}`;
+  return isSpread(tables, ids) ? [] : [{ part: 'address', message, advice: 'photoncloud-ctl doctor ingress' }];
 }
 
 const named = (service: string, nodes: readonly string[]): string => `${service} (${[...new Set(nodes)].sort().join(', ') || 'not ready'})`;

@@ -50,12 +50,7 @@ export function readRemote(
   if (!(Math.abs(skewS) <= largestSkewS))
     throw unsupported(`its clock differs from this one by ${skewS} s`, 'Run on both machines: timedatectl set-ntp true');
   // Beside a snap, the package of Docker would take its socket. `machine prepare` says what to do.
-  const isNeeded: Record<string, boolean> = {
-    caddy: isIngress,
-
-    wg: isInMesh,
-    dockerd: !said.has('podman') && !said.has('snap'),
-  };
+  const isNeeded: Record<string, boolean> = { caddy: isIngress, wg: isInMesh, dockerd: !said.has('podman') && !said.has('snap') };
   const missing = Object.entries(packageOf).flatMap(([tool, name]) => (said.has(tool) || isNeeded[tool] === false ? [] : [name]));
   if (missing.length > 0 && !said.has('apt-get'))
     throw unsupported(

@@ -95,12 +95,13 @@ test('a controller without the store gets no change, from a pipeline or a saved 
 
 test('if the answer to a change is lost, the next controller does not make it again', async (t) => {
   let lost = 0;
-  const dying = await serve(t, async (request, response) => {
+  const relay = async (...[request, response]: Parameters<RequestListener>): Promise<void> => {
     const { headers, method = '', url = '' } = request;
     const answer = await text(await api.send(url, { method, headers, ...(method === 'POST' && { body: await text(request) }) }));
     if (url === controllersPath) response.end(answer);
     else response.destroy(new Error(`lost ${++lost}`));
-  });
+  };
+  const dying = await serve(t, (request, response) => void relay(request, response));
   assert.match(await ctl(at(dying, api.url(1)), 'node token create'), /^[14] .*has succeeded, but its result was not kept/);
   assert.ok(lost > 0);
   assert.equal(JSON.parse((await ctl(at(api.url()), 'node token list -o json')).slice(2)).length, 1);

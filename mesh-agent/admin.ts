@@ -24,6 +24,8 @@ export interface ServedService {
   taken: string[];
   /** TCP and UDP routes that do not listen, such as `5432/tcp`: why not. Absent if there are none. */
   closed_streams?: Record<string, string> | undefined;
+  /** The instances that are in a subset. Absent if there are none. */
+  subsets?: [instance: string, subset: string][] | undefined;
 }
 
 /** The connections and the recent calls of a service or an instance. */

@@ -128,6 +128,7 @@ export class MeshAgent implements Serving {
     const names = new Set([...this.#services.keys(), ...this.#problems.keys()]);
     return [...names].sort().map((service) => {
       const running = this.#services.get(service);
+      const subsets = running?.subsets() ?? [];
       return {
         service,
         config_digest: running?.config.digest ?? '',
@@ -137,6 +138,7 @@ export class MeshAgent implements Serving {
         problems: this.problemsOf(service),
         taken: [...(running?.taken() ?? []), ...(this.#names?.taken() ?? [])],
         closed_streams: running?.closedStreams(),
+        ...(subsets.length > 0 && { subsets }),
       };
     });
   }

@@ -30,6 +30,8 @@ import type { Discovery } from './discovery/discovery.ts';
 import { type Identity, type IdentityText, loadIdentity, readIdentity } from './config/identity.ts';
 import { Inbound } from './inbound/listener.ts';
 import type { PolicyResult } from './inbound/options.ts';
+import { SubsetChecks } from './inbound/subset-checks.ts';
+import { subsetIn } from './io/server-names.ts';
 import { CallFailure } from './io/call-failure.ts';
 import type { Client, Clients } from '#mesh-agent/io/client-shares.ts';
 import type { Limits } from './io/limits.ts';
@@ -89,6 +91,8 @@ export class MeshService {
   readonly #inbound = new Map<string, Inbound>();
   /** These, and the ports that still close. */
   readonly #reaching = new Set<Inbound>();
+  /** Of the instances with subsets, by their id. */
+  readonly #checks = new Map<string, SubsetChecks>();
   readonly #listeners = new Map<string, Listener>();
   /** Connections of the app to virtual addresses. */
   readonly #byName = new LocalConnections();
@@ -168,6 +172,11 @@ export class MeshService {
     return this.#streams.closed(this.#config.streams);
   }
 
+  /** Lists the instances that are in a subset. */
+  subsets(): [instance: string, subset: string][] {
+    return [...this.#checks].flatMap(([id, { membership }]): [string, string][] => (membership ? [[id, subsetIn(membership)]] : []));
+  }
+
   /** Returns the inbound ports of an instance, or of all instances. */
   inboundOf(instance: string | undefined): Inbound[] {
     return [...this.#inbound.values()].filter(({ instanceId }) => instance === undefined || instanceId === instance);
@@ -219,6 +228,7 @@ export class MeshService {
       config.allow,
       config.instances.map(({ app }) => app.host),
     );
+    await this.#checkSubsets();
     await this.loadIdentity();
     // Also without instances: its own record says to which stack it belongs.
     this.#unpin ??= this.#ports.discovery.pin(config.name);
@@ -226,6 +236,27 @@ export class MeshService {
     await this.#streams.apply(config.streams);
     this.#calls.changed();
     this.#recheck();
+  }
+
+  /** Starts the checks of new instances. A process that takes over waits for them: until then it would end the calls of its callers. */
+  async #checkSubsets(): Promise<void> {
+    for (const { id, subsets } of this.#config.instances) {
+      if (!subsets || this.#checks.has(id)) continue;
+      const onChecked = (): void => {
+        for (const inbound of this.#reaching) if (inbound.instanceId === id) inbound.subsetChecked();
+      };
+      const ports = () => this.#config.instances.filter((one) => one.id === id);
+      this.#checks.set(id, new SubsetChecks({ ...this.#ports, log: this.#log.child({ instance: id }), ports, onChecked }));
+    }
+    if (this.#ports.takesOver && !this.#unpin) await Promise.all([...this.#checks.values()].map(({ checked }) => checked));
+  }
+
+  #keepChecks(instances: ServiceConfig['instances']): void {
+    for (const [id, checks] of this.#checks) {
+      if (instances.some((one) => one.id === id)) continue;
+      this.#checks.delete(id);
+      checks.close();
+    }
   }
 
   /** Checks whether the app may open another connection; if so, counts it. */
@@ -321,6 +352,7 @@ export class MeshService {
   /** Opens no further connections to the apps of other instances than these. Also for a service that closes. */
   keepApps(instances: ServiceConfig['instances']): void {
     for (const inbound of this.#reaching) if (!instances.some(({ id }) => id === inbound.instanceId)) inbound.forgetApp();
+    this.#keepChecks(instances);
   }
 
   /** Stops accepting, lets open connections finish for up to drainMs, then resets them. */
@@ -336,8 +368,9 @@ export class MeshService {
     await Promise.all([this.#byName.drain(clock, drainMs, () => this.#outbound.closeIdle()), ...stopped, ...this.#stopping]);
     deadline.cancel();
     this.#subscription.cancel();
+    this.#keepChecks([]);
     this.#outbound.close();
-    this.#calls.close();
+    this.#calls.stop();
   }
 
   /** Addresses of this node, where its instances accept calls. */
@@ -476,6 +509,7 @@ export class MeshService {
       check: (caller) => this.#check(caller),
       awaitRecords: (caller) => this.#awaitNetworks(caller),
       revoked: () => discovery.revoked(),
+      membership: () => this.#checks.get(id)?.membership,
       hasStore: () => discovery.isLive,
       hasOther: () => discovery.target(called)?.endpoints.some(({ instanceId }) => instanceId !== id) ?? false,
       log: this.#log,

@@ -205,6 +205,7 @@ function servedByAll(all: readonly ServedService[][]): ServedService[] {
         problems: [...new Set(each.flatMap((one) => one?.problems ?? []))],
         taken: [...new Set(each.flatMap((one) => one?.taken ?? []))],
         closed_streams: each.find((one) => one?.closed_streams)?.closed_streams,
+        ...(each[0]?.subsets && { subsets: each[0].subsets }),
       };
     });
 }

@@ -16,6 +16,7 @@ import { closeParts, type Part, type PassResult, type StoreReading } from '#agen
 import { CallReports } from '#agent/network/sidecars/call-reports.ts';
 import { RefusalReports } from '#agent/network/sidecars/handshake-refusals.ts';
 import { adminSocket } from '#agent/network/sidecars/sidecar.ts';
+import { watchSubsets } from '#agent/network/sidecars/subset-watch.ts';
 import { deletionKnownAfterMs } from '#agent/store/desired.ts';
 import { MachineWatch } from './machine-watch.ts';
 import { PassEvents } from './pass-events.ts';
@@ -170,6 +171,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.context.postStarts,
     named.listening,
     named.drains,
+    watchSubsets(interfaces.clock, (services) => named.snapshots.askSidecars(services)),
     named.dependencies,
     interfaces.tunnels,
     interfaces.usage,

@@ -87,6 +87,12 @@ export class SnapshotMaker {
     this.#revocations = options.revocations;
   }
 
+  /** Asks the sidecars of these services between two passes. A changed response starts a pass. */
+  async askSidecars(services: readonly string[]): Promise<void> {
+    const { config, paths } = this.#context;
+    await this.#observer.served(new Set(services.map((service) => adminSocket(config, paths, service))));
+  }
+
   async make(request: SnapshotRequest): Promise<NodeSnapshot> {
     const { reading, storeOutage, executor, probes, full, dependencies, isShuttingDown } = request;
     this.#isShuttingDown = isShuttingDown;

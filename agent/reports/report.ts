@@ -6,7 +6,7 @@ import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';
 import { secretVersionsOf } from '#plan/apps/instances/secrets.ts';
 import { routedAddressOf } from '#plan/network/addresses/routed-containers.ts';
-import { hasMeshPorts } from '#plan/network/sidecars/sidecars.ts';
+import { hasMeshPorts, servedSubset } from '#plan/network/sidecars/sidecars.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
@@ -255,7 +255,7 @@ export class Reporter {
       known.instance = after;
       return [];
     }
-    const isReason = onlyReasonChanged(known.last.record, report);
+    const isReason = onlyReasonChanged(known.last.record, report) || onlySubsetChanged(known.last.record, report);
     // Other nodes refuse the container's calls until they know its address.
     const isAwaited = snapshot.packetFilter?.ranges?.hasWireguard && report.container_address !== known.last.record?.container_address;
     const isStart = report.state === 'starting' && report.reason === undefined && !assignment.job && !isAsked && !isAwaited;
@@ -296,6 +296,7 @@ export class Reporter {
       secretVersions: secretVersionsOf(view.snapshot, work),
       copies: view.copies?.get(name),
       routed: routedAddressOf(view.snapshot, work),
+      member: servedSubset(view.snapshot.mesh.served, assignment),
       writtenVolumes: view.written?.get(name),
       ...(memory.taskEnd && { taskEnd: memory.taskEnd }),
       ...(unit.known && unit.value && image?.includes('@sha256:') && { imageDigest: image }),
@@ -379,6 +380,12 @@ function onlyReasonChanged(before: InstanceReport | undefined, after: InstanceRe
   return (
     before?.reason !== undefined && after.reason !== undefined && before.reason !== after.reason && sameJson(rest(before), rest(after))
   );
+}
+
+/** An app can change its subset each second, which would use up the writes of its node. */
+function onlySubsetChanged(before: InstanceReport | undefined, after: InstanceReport): boolean {
+  const rest = ({ subset: _subset, reported_at: _at, ...others }: InstanceReport): object => others;
+  return before !== undefined && before.subset !== after.subset && sameJson(rest(before), rest(after));
 }
 
 function onlyConditionsChanged(before: Partial<NodeReport>, after: NodeReport): boolean {

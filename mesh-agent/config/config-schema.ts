@@ -46,6 +46,7 @@ export const schema: ConfigSchema = {
           peer_id: { type: 'boolean', default: false },
           draining: { type: 'boolean', default: false },
           drain_until: { type: 'string', format: 'date-time' },
+          subset: { type: 'array', minItems: 1, items: table({ name: label, port, path: text, send: text, expect: text }, ['name']) },
           extra_port: {
             type: 'array',
             default: [],

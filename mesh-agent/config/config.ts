@@ -5,7 +5,7 @@ import { isIPv4, isIPv6 } from 'node:net';
 import { parseConfig } from '#platform/config.ts';
 import type { CalledPort } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Environment, Service } from '#model/core/generated.ts';
+import type { Environment, Service, Subset } from '#model/core/generated.ts';
 import type { Stream } from '#model/ingress/routes.ts';
 import type { MeshMode } from '#plan/network/policies/mtls-policy.ts';
 import type { Inbound, SidecarInstance, SidecarStore } from '#plan/core/node/sidecar-config.ts';
@@ -34,6 +34,7 @@ export interface InstanceConfig {
   everyPort?: { except: readonly number[] };
   /** Set if a gRPC app gets the identity of its callers, whatever its service says. */
   sendsPeer?: true;
+  subsets?: readonly Subset[];
   draining: boolean;
   /** When the agent stops the app even with open connections, ms since 1970. Absent if unknown. */
   drainUntil?: number;
@@ -142,12 +143,19 @@ function portsOf(
     extra_port: extra,
     id,
     peer_id: sendsPeer,
+    subset: subsets,
     ...main
   }: ConfigFile['instance'][number],
   protocol: Service['protocol'],
   { file, path }: { file: string; path: string },
 ): InstanceConfig[] {
-  const shared = { id, draining, ...(sendsPeer && { sendsPeer }), ...(until !== undefined && { drainUntil: Date.parse(until) }) };
+  const shared = {
+    id,
+    draining,
+    ...(subsets && { subsets }),
+    ...(sendsPeer && { sendsPeer }),
+    ...(until !== undefined && { drainUntil: Date.parse(until) }),
+  };
   const addresses = ({ app_addr, mesh_bind_addr }: Inbound, at: string): Pick<InstanceConfig, 'app' | 'bind'> => ({
     app: addressOf(app_addr, file, `${at}.app_addr`),
     bind: addressOf(mesh_bind_addr, file, `${at}.mesh_bind_addr`),

@@ -12,6 +12,7 @@ import type { CallTarget, ClusterMeta, InstancePort, MTLSPolicy, RevokedCertific
 import { repeat } from '#platform/time/periodic.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
 import { calledProtocolOf, declaredPortsOf, extraPortsOf } from '#model/network/ports.ts';
+import { isSlot } from '#model/network/subsets.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { refusedFrom } from '#plan/certificates/revocation.ts';
@@ -20,6 +21,7 @@ import type { PolicyTarget } from '#plan/network/policies/mtls-policy.ts';
 import { isSameNetworks, type JoinedNetworks } from '#plan/network/policies/networks.ts';
 import { isSlow, mayAnswer } from '#plan/core/observed-instance.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
+import { firstSubset } from '#mesh-agent/io/server-names.ts';
 import { type KnownStore, Records } from './record-watch.ts';
 import { noStateFile, type StateFile, stateFile } from './state-file.ts';
 
@@ -33,6 +35,9 @@ export interface Endpoint {
   namedPort?: NamedPort;
   nodeId: string;
   revision: string | undefined;
+  slot: number | undefined;
+  /** It is about to stop, or its node is lost. */
+  isLeaving: boolean;
 }
 
 /** A called service at one of its ports, as far as it is known. */
@@ -49,8 +54,10 @@ export interface Target {
   stack: string | undefined;
   /** Timeouts and retries that the service defines. */
   traffic: TargetSpec['traffic'];
-  /** Ready instances; if there are none, those on nodes that are lost or reboot, and those that answer too slowly. */
+  /** Ready instances; if there are none, those on nodes that are lost or reboot, and those that answer too slowly. With subsets: all. */
   endpoints: Endpoint[];
+  /** Set if only the endpoints that report this subset get calls. */
+  subset: string | undefined;
   /** The address of the container of each slot that has an instance, ready or not; undefined while it has none. */
   containers: ReadonlyMap<number, string | undefined>;
   /** By node id; undefined in a cluster without sites. */
@@ -217,7 +224,7 @@ export class Discovery {
   watched(name: string): Target | undefined {
     const { service, ...called } = parseCalledName(name);
     const watched = this.#watched.get(service);
-    return watched && atPort(this.#targetOf(service, watched), called);
+    return watched && calledIn(this.#targetOf(service, watched), called);
   }
 
   /** Calls `handler` with the changed service, or with undefined if policies, networks or revocations changed. */
@@ -238,7 +245,7 @@ export class Discovery {
     const watched = this.#watch(service);
     if (!watched) return undefined;
     watched.usedAt = this.#options.clock.monotonic();
-    return atPort(this.#targetOf(service, watched), called);
+    return calledIn(this.#targetOf(service, watched), called);
   }
 
   /** Returns a target at once if everything is known and up to date; otherwise undefined: use `targetKnown`. */
@@ -247,7 +254,7 @@ export class Discovery {
     const watched = this.#watched.get(service);
     if (!watched?.records.isLive || !this.isLive) return undefined;
     watched.usedAt = this.#options.clock.monotonic();
-    return atPort(this.#targetOf(service, watched), called);
+    return calledIn(this.#targetOf(service, watched), called);
   }
 
   /** Waits up to `waitMs` until the service and the policies are known. Uses the saved file only if the store does not answer soon. */
@@ -457,6 +464,7 @@ function describeTarget(records: Records, key: string): Target {
   const hasPort = found === undefined || calledProtocolOf(found) !== undefined;
   const isExact = found?.every_port === true;
   const callable = instances.filter((one) => (hasPort || isExact) && !one.has_no_port && (one.desired ?? 'running') === 'running');
+  const endpointsAt = (port?: number): Endpoint[] => (found?.subsets ? membersOf(instances, port) : endpointsOf(callable, port));
   const target: Omit<Target, 'extra'> = {
     known: records.isKnown,
     exists: record !== undefined || records.isBroken(key) || instances.length > 0,
@@ -466,7 +474,8 @@ function describeTarget(records: Records, key: string): Target {
     protocol: found?.protocol,
     stack: found?.stack,
     traffic: found?.traffic,
-    endpoints: endpointsOf(callable),
+    endpoints: endpointsAt(),
+    subset: found?.subsets && firstSubset,
     containers: containersOf(instances),
     sites: record?.sites && new Map(Object.entries(record.sites)),
     canary: record?.canary,
@@ -476,7 +485,7 @@ function describeTarget(records: Records, key: string): Target {
   if (isExact) return { ...target, extra: everyPortOf(found, callable, target), udp: udpPortsOf(found, callable, target) };
   const extra = extraPortsOf(found ?? {}).map(({ port, protocol }): [number, Target] => [
     port,
-    { ...target, protocol, endpoints: endpointsOf(callable, port), extra: new Map() },
+    { ...target, protocol, endpoints: endpointsAt(port), extra: new Map() },
   ]);
   return { ...target, extra: new Map(extra) };
 }
@@ -487,6 +496,26 @@ function containersOf(instances: readonly ServiceInstance[]): Target['containers
     address === undefined ? 0 : 1 + (desired === 'running' ? 2 : 0) + (state === 'ready' ? 1 : 0);
   const living = instances.filter(({ state }) => state !== 'gone' && state !== 'completed').sort((a, b) => rank(a) - rank(b));
   return new Map(living.map(({ container_address: address, slot = 0 }) => [slot, address]));
+}
+
+/** Returns the instances of a service with subsets in any state, as their checks decide. Of those of one slot, the current one is first. */
+function membersOf(instances: readonly ServiceInstance[], port: number | undefined): Endpoint[] {
+  const living = instances.filter((one) => one.state !== 'gone' && !one.has_no_port && (port === undefined || extraOf(one, port)));
+  const rank = (one: ServiceInstance): number => (isLeaving(one) ? 2 : Number(one.state !== 'ready'));
+  return living.sort((a, b) => rank(a) - rank(b)).map((one) => endpointOf(one, extraOf(one, port)));
+}
+
+function isLeaving(one: ServiceInstance): boolean {
+  return (one.desired ?? 'running') !== 'running' || mayAnswer(one);
+}
+
+/** Returns what a call reaches: the target at one port, or a subset or a slot of it. */
+function calledIn(service: Target, called: Omit<CalledPort, 'service'>): Target {
+  const [target, { part }] = [atPort(service, called), called];
+  if (part === undefined) return target;
+  if (target.subset === undefined) return { ...target, endpoints: [] };
+  if (!isSlot(part)) return { ...target, subset: part };
+  return { ...target, subset: undefined, endpoints: target.endpoints.filter(({ slot = 0 }) => slot === Number(part)).slice(0, 1) };
 }
 
 /** Returns the target at one port. A port that the service does not have leads to its main one, or nowhere. */
@@ -553,5 +582,7 @@ function endpointOf(one: ServiceInstance, extra: InstancePort | undefined): Endp
     meshPort: (extra ?? one).mesh_port,
     nodeId: one.node_id,
     revision: one.revision,
+    slot: one.slot,
+    isLeaving: isLeaving(one),
   };
 }

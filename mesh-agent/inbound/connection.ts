@@ -1,7 +1,7 @@
 // One connection to a mesh port, and its states:
 //
 //   unidentified ─identify→ identified ─admit→ admitted ─splice→ spliced
-//        └─distrust→ untrusted
+//        └─distrust→ untrusted └─watch→ watching
 //
 // A connection may close in any state, and keeps its last one. A connection whose requests are parsed stays `admitted`.
 import type { Socket } from 'node:net';
@@ -11,7 +11,7 @@ import type { AccessRule } from '#plan/network/policies/access-policy.ts';
 import type { Caller } from '#plan/network/policies/mtls-policy.ts';
 import { formatAddress } from '#mesh-agent/config/config.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
-import { leavingName } from '#mesh-agent/io/leaving.ts';
+import { leavingName } from '#mesh-agent/io/server-names.ts';
 import type { Joined } from '#mesh-agent/io/splice.ts';
 
 /** The caller of a connection. */
@@ -34,6 +34,8 @@ type ConnectionState =
   | { is: 'untrusted'; spiffeId: string | undefined }
   /** The caller is known, and is being checked or was refused. */
   | { is: 'identified'; peer: Peer }
+  /** The caller only reads the subset of the instance. */
+  | { is: 'watching'; peer: Peer }
   | { is: 'admitted'; peer: Peer }
   /** Bytes pass unchanged between the caller and the app. */
   | { is: 'spliced'; peer: Peer; joined: Joined };
@@ -75,9 +77,14 @@ export class Connection {
     return this.#state.is === 'untrusted' ? this.#state.spiffeId : this.peer?.spiffeId;
   }
 
+  /** Returns the TLS server name that the caller has sent, if any. */
+  get serverName(): unknown {
+    return (this.stream as TLSSocket).servername;
+  }
+
   /** Checks whether the caller only confirms that it has left the instance. */
   get isLeaving(): boolean {
-    return (this.stream as TLSSocket).servername === leavingName;
+    return this.serverName === leavingName;
   }
 
   distrust(spiffeId: string | undefined): void {
@@ -86,6 +93,10 @@ export class Connection {
 
   identify(peer: Peer): void {
     this.#state = { is: 'identified', peer };
+  }
+
+  watch(peer: Peer): void {
+    this.#state = { is: 'watching', peer };
   }
 
   admit(peer: Peer): void {

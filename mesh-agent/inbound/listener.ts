@@ -3,12 +3,12 @@
 // Guarantees: one port accepts TLS and plaintext; no byte reaches the app before its caller is authorized; each refusal is counted. If
 // policies or revocations change, open connections are checked again. After a renewal, HTTP connections close with their next response.
 import type { Socket } from 'node:net';
-import type { TLSSocket } from 'node:tls';
 import type { Caller } from '#plan/network/policies/mtls-policy.ts';
 import { formatAddress, type InstanceConfig } from '#mesh-agent/config/config.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
 import { type NamedPort, portInPreamble, portInServerName, preambleBytes } from '#mesh-agent/io/called-port.ts';
 import { detectInbound, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
+import { watchingName } from '#mesh-agent/io/server-names.ts';
 import { CallWindow } from '#mesh-agent/telemetry/call-window.ts';
 import type { CallCount } from '#plan/explain/usage/error-rates.ts';
 import { authorize, checkRequest, denialOf, denyTcp, reauthorize } from './authorization.ts';
@@ -20,7 +20,8 @@ import { ListeningPort } from './listening-port.ts';
 import { OpenConnections } from './open-connections.ts';
 import type { InboundOptions, PortContext } from './options.ts';
 import { PortDrain } from './port-drain.ts';
-import { refuse } from './refusal.ts';
+import { refuse, refuseOverLimit } from './refusal.ts';
+import { applySubset, sendSubset, subsetRefusal } from './subsets.ts';
 import { InboundTls } from './tls.ts';
 
 /** An open connection, as the admin API shows it. */
@@ -118,6 +119,11 @@ export class Inbound {
     if (!this.#context.sendsPeer()) this.#http.leaveOutdated();
   }
 
+  /** Applies the result of the instance's checks. Call after each round. */
+  subsetChecked(): void {
+    applySubset(this.#context, this.#connections.all, this.#port.listening);
+  }
+
   /** Notes the callers of open connections as recent callers. */
   noteCallers(): void {
     this.#connections.noteCallers();
@@ -186,7 +192,7 @@ export class Inbound {
 
   #acceptTls(connection: Connection): Promise<void> {
     return this.#tls.handshake(connection, (peer) => {
-      this.#notePort(connection, portInServerName((connection.stream as TLSSocket).servername));
+      this.#notePort(connection, portInServerName(connection.serverName));
       return this.#serve(connection, peer, undefined);
     });
   }
@@ -212,6 +218,8 @@ export class Inbound {
       this.#drain.noteLeaving(connection);
       return void connection.stream.destroy();
     }
+    // Also for a denied caller, whose calls then get the reason. Sidecars can read the subset in the store anyway.
+    if (connection.serverName === watchingName) return this.#watch(connection, peer);
     const denial = denialOf(this.#context, peer);
     const { clock, recentCalls, service } = this.#context;
     if (denial && peer.caller.transport === 'mtls') recentCalls.note(peer.caller.source, service, clock.now(), true);
@@ -220,8 +228,17 @@ export class Inbound {
     // Unparsed, a caller could send any identity to an app that trusts `x-photoncloud-peer`.
     if (otherPort !== undefined && (!everyPort || (!otherPort.isUdp && everyPort.except.includes(otherPort.port))))
       return refuse(this.#context, connection, { reason: 'no_port', message: `this mesh port does not lead to port ${otherPort.port}` });
+    const refusal = subsetRefusal(this.#context, connection, peer);
+    if (refusal) return refuse(this.#context, connection, refusal);
     this.#drain.noteCall(connection);
     this.#connections.admit(connection, peer);
     return this.#forwarder.forward(connection, peer, protocol);
+  }
+
+  #watch(connection: Connection, peer: Peer): void {
+    if (!this.#connections.clientOf(connection).connect(connection.tcp))
+      return refuseOverLimit(this.#context, connection, 'too_many_connections');
+    connection.watch(peer);
+    sendSubset(this.#context, connection, this.#port.listening);
   }
 }

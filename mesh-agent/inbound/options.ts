@@ -7,6 +7,7 @@ import type { InstanceConfig } from '#mesh-agent/config/config.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
 import type { Clients } from '#mesh-agent/io/client-shares.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
+import type { Membership } from '#mesh-agent/io/server-names.ts';
 import type { AccessLog } from '#mesh-agent/telemetry/access-log.ts';
 import type { CallWindow } from '#mesh-agent/telemetry/call-window.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
@@ -35,6 +36,8 @@ export interface InboundOptions extends BasePorts {
   revoked: () => ReadonlySet<string>;
   /** Whether the service has another instance that accepts calls. */
   hasOther: () => boolean;
+  /** The result of the instance's checks; undefined if it has no subsets, or has ended. */
+  membership: () => Membership | undefined;
   /** Whether this sidecar follows the store. */
   hasStore: () => boolean;
   clients: Clients;

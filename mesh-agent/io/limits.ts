@@ -26,6 +26,12 @@ export const defaultLimits = {
   lostMs: 60_000,
   /** How long a first call waits for the store's answer about a service. */
   discoveryMs: 3000,
+  /** The pause between the checks of an instance's subsets, and before a caller asks again. */
+  subsetPauseMs: 1000,
+  /** The time for all checks of an instance. */
+  subsetCheckMs: 5000,
+  /** How long their result holds, for both sidecars; longer than the pause and the checks together. */
+  subsetHoldsMs: 7000,
   /** A draining instance accepts connections until none has arrived for this long: then its callers know of the drain. */
   drainOpenMs: 2000,
   /** After that, idle HTTP/1 connections stay for this long: TCP takes seconds to repeat a request that was lost several times. */

@@ -59,6 +59,7 @@ export class AddressTable {
     return this.#records.isKnown;
   }
 
+  /** Returns the address of a service, or of one of its parts: `db.0`. */
   addressOf(service: string): string | undefined {
     return this.#addresses.get(service);
   }
@@ -122,18 +123,19 @@ export class AddressTable {
     const udpPorts: ServiceAddress[] = [];
     for (const { kind, record } of this.#records.all()) {
       if (kind !== 'service-address') continue;
-      const { address, port, service, released_at: released, udp } = record as ServiceAddress;
-      if (port === undefined && released === undefined) inUse.push(record as ServiceAddress);
+      const { address, part, port, released_at: released, udp } = record as ServiceAddress;
+      if (port === undefined && part === undefined && released === undefined) inUse.push(record as ServiceAddress);
       const { range } = this.#options;
       if (!range || !isInServiceRange(range, address)) continue;
       if (udp) {
         if (released === undefined) udpPorts.push(record as ServiceAddress);
         continue;
       }
-      services.set(address, calledName({ service, ...(port !== undefined && { port }) }));
-      const other = addresses.get(service);
+      const name = calledName(record as ServiceAddress);
+      services.set(address, name);
+      const other = addresses.get(name);
       // Should a service have two, all sidecars choose the same one.
-      if (port === undefined && released === undefined && (other === undefined || address < other)) addresses.set(service, address);
+      if (port === undefined && released === undefined && (other === undefined || address < other)) addresses.set(name, address);
     }
     this.#services = services;
     this.#addresses = addresses;

@@ -1,4 +1,5 @@
 // Finds the service that a host name means to a caller.
+import { calledName } from '#model/core/address.ts';
 import type { StackNames } from './address-table.ts';
 import { normalizeHost } from './compose-names.ts';
 
@@ -21,4 +22,10 @@ export function serviceOfHost(host: string, { clusterId, own }: HostScope): stri
     if (label.test(service)) return service;
   }
   return undefined;
+}
+
+/** Returns the subset or slot of a host name such as `db.standby.mesh`, as `calledName` formats it; undefined for any other form. */
+export function partOfHost(host: string, own: StackNames): string | undefined {
+  const [, name = '', part] = /^([^.]+)\.([^.]+)\.mesh$/.exec(normalizeHost(host)) ?? [];
+  return part === undefined ? undefined : calledName({ service: own.get(name) ?? name, part });
 }

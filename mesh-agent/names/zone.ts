@@ -1,8 +1,9 @@
 // Decides what a name means: a service of this cluster, nothing, or a name for the resolvers of the machine.
 import type { Answer } from 'dns-packet';
+import { calledName } from '#model/core/address.ts';
 import { trialHost } from '#model/network/trial.ts';
 import type { Target } from '#mesh-agent/discovery/discovery.ts';
-import { serviceOfHost } from './host-names.ts';
+import { partOfHost, serviceOfHost } from './host-names.ts';
 import { type AddressTable, noStack, type StackNames } from './address-table.ts';
 import type { ComposeName } from './compose-names.ts';
 import { answerTo, parseQuery, type Query, rcodes } from './dns-message.ts';
@@ -29,7 +30,10 @@ export interface Asker {
 /** Answers a name of the cluster; undefined for others. `own`: names of the caller's stack; undefined if they are not loaded yet. */
 export function answerLocally(query: Query, table: Known, own: StackNames | undefined, asker?: Asker): Local | undefined {
   const isMesh = /\.mesh\.?$/i.test(query.name);
-  const service = serviceOfHost(query.name, { clusterId: table.clusterId, own: own ?? noStack });
+  const scope = { clusterId: table.clusterId, own: own ?? noStack };
+  const part = partOfHost(query.name, scope.own);
+  // A subset may have the name of the cluster.
+  const service = part !== undefined && table.addressOf(part) !== undefined ? part : (serviceOfHost(query.name, scope) ?? part);
   if (service === undefined && !isMesh) return undefined;
   // As with Docker, a container of a stack can listen at its own name, and reach itself there before it is ready.
   if (asker && service === asker.service && own && own !== noStack && !isMesh)
@@ -53,6 +57,8 @@ export function answerComposeName(
   const answer = (address: string | undefined): Local | undefined =>
     address === undefined ? undefined : { result: 'service', answer: found(query, address) };
   if (slot === undefined) return answer(ofService);
+  const ofSlot = table.addressOf(calledName({ service, part: String(slot) }));
+  if (ofSlot !== undefined) return answer(ofSlot);
   if (!target?.known) return { result: 'unknown', answer: answerTo(query, rcodes.failed) };
   const { containers } = target;
   const isOnly = slot === 0 && containers.size === (containers.has(0) ? 1 : 0);

@@ -1,7 +1,7 @@
 // The connections of one service to others.
 // Guarantees: each belongs to one instance and one identity, and is dropped if the instance disappears or the identity changes; a
-// connection is reset if policies no longer allow it, or if a certificate of either side was revoked. An instance that
-// was called with mTLS gets a confirmation when it leaves the routes.
+// connection is reset if policies no longer allow it, if its instance has left the called subset, or if a certificate of either side was
+// revoked. An instance that was called with mTLS gets a confirmation when it leaves the routes.
 import type { Socket } from 'node:net';
 import { parseCalledName } from '#model/core/address.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
@@ -13,10 +13,12 @@ import type { Discovery } from '#mesh-agent/discovery/discovery.ts';
 import { thrownFailure } from '#mesh-agent/io/call-failure.ts';
 import { Pool } from '#mesh-agent/http1/pool.ts';
 import { Sessions } from '#mesh-agent/http2/sessions.ts';
+import type { Address } from '#mesh-agent/config/config.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { keyOfEndpoint, type Route, type Routing } from './route-table.ts';
+import { leavingName, serverNameOfPart } from '#mesh-agent/io/server-names.ts';
 import { Silence } from '#mesh-agent/io/silence.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 
@@ -100,12 +102,14 @@ export class Connections {
   async #open(target: string, route: Route): Promise<Socket> {
     const { discovery, clock, metrics, refusals, service, log } = this.#options;
     const identity = this.#options.identity();
+    const { part } = parseCalledName(target);
     let dialled: Dialled;
     try {
       dialled = await dial({
         ...this.#dialOptions(target, route),
         namedPort: route.namedPort,
         hasPreamble: route.hasPreamble,
+        serverName: part === undefined ? undefined : serverNameOfPart(part),
         identity,
         // Uses the revocations at the end of the handshake, not at its start.
         revoked: { has: (fingerprint) => discovery.revoked().has(fingerprint) },
@@ -125,7 +129,7 @@ export class Connections {
     return stream;
   }
 
-  #dialOptions(target: string, { address, transport }: Route) {
+  #dialOptions(target: string, { address, transport }: Pick<Route, 'address' | 'transport'>) {
     const { clock, clusterId, limits } = this.#options;
     const { connectMs, handshakeMs } = limits;
     return { address, transport, service: parseCalledName(target).service, clusterId, clock, connectMs, handshakeMs };
@@ -152,17 +156,18 @@ export class Connections {
 
   /** Lets the drain of an instance end early. If this fails, the instance waits until no caller has connected for a while. */
   async #confirmLeaving(target: string, route: Route): Promise<void> {
-    const { clock, discovery, identity, limits } = this.#options;
-    const { stream } = await dial({
-      ...this.#dialOptions(target, route),
-      isLeaving: true,
-      identity: identity(),
-      revoked: discovery.revoked(),
-      onRefused: () => undefined,
-    });
+    const { clock, limits } = this.#options;
+    const stream = await this.openToSidecar(target, route.address, leavingName);
     // The peer closes the connection: a reset from this side could overtake the end of the handshake.
     const cancel = clock.deadline(limits.handshakeMs, () => stream.destroy());
     stream.once('close', cancel).resume().end();
+  }
+
+  /** Opens a connection that the sidecar of an instance serves itself. Throws CallFailure. */
+  async openToSidecar(target: string, address: Address, serverName: string): Promise<Socket> {
+    const { discovery, identity } = this.#options;
+    const own = { serverName, identity: identity(), revoked: discovery.revoked(), onRefused: () => undefined };
+    return (await dial({ ...this.#dialOptions(target, { address, transport: 'mtls' }), ...own })).stream;
   }
 
   /** Closes idle connections now, and the others when they become idle. */
@@ -188,13 +193,16 @@ export class Connections {
     // Without a newer certificate the own one stays in use: refusing it is the server's task.
     const replacedOwn = own === identity()?.fingerprintSha256 ? undefined : own;
     const revoked = [far, replacedOwn].some((one) => one !== undefined && discovery.revoked().has(one));
-    const found = this.#routing.table(target)?.target;
+    const { members, target: found } = this.#routing.table(target) ?? {};
     const hasMeshPort =
       transport !== 'plain' || found?.endpoints.some((one) => keyOfEndpoint(one) === endpoint && one.meshPort !== undefined);
     const desired = found && this.#routing.dial(target, found, hasMeshPort === true);
     const weak = desired !== undefined && ('refused' in desired || strength[desired.transport] > strength[transport]);
-    if (!revoked && !weak) return;
-    log.warn({ target, endpoint, reason: revoked ? 'revoked' : 'policy' }, 'closed an open connection to another service');
+    if (!revoked && !weak && members?.has(endpoint) !== false) return;
+    log.warn(
+      { target, endpoint, reason: revoked ? 'revoked' : weak ? 'policy' : 'not_in_subset' },
+      'closed an open connection to another service',
+    );
     resetStream(stream);
   }
 

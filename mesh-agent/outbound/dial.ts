@@ -11,7 +11,6 @@ import type { Address } from '#mesh-agent/config/config.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import { type NamedPort, preambleOf, serverNameOf } from '#mesh-agent/io/called-port.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
-import { leavingName } from '#mesh-agent/io/leaving.ts';
 import { noteCarrier } from '#mesh-agent/io/splice.ts';
 
 export interface DialOptions {
@@ -21,8 +20,8 @@ export interface DialOptions {
   namedPort?: NamedPort | undefined;
   /** Whether a connection in plaintext begins with a preamble. */
   hasPreamble?: boolean;
-  /** Confirms that this caller has left the instance, instead of calling it. */
-  isLeaving?: boolean;
+  /** What the connection is for, unless it names a port. */
+  serverName?: string | undefined;
   /** The called service, which the server must prove to be. */
   service: string;
   clusterId: string;
@@ -98,7 +97,7 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
       checkServerIdentity: () => undefined,
       minVersion: 'TLSv1.3',
       ...(options.namedPort !== undefined && { servername: serverNameOf(options.namedPort) }),
-      ...(options.isLeaving && { servername: leavingName }),
+      ...(options.serverName !== undefined && { servername: options.serverName }),
     });
     // Node reads the whole chain to check host names, which leaks native memory (see presentedLeaf): return the leaf only.
     tls.getPeerCertificate = () => TLSSocket.prototype.getPeerCertificate.call(tls) as DetailedPeerCertificate;

@@ -1,5 +1,5 @@
 // The current routes to a service: its endpoints, each with the transport that policies require.
-// Guarantees: a table is computed once and valid until discovery, policies or settings change.
+// Guarantees: a table is computed once and valid until discovery, subsets, policies or settings change.
 import { parseCalledName } from '#model/core/address.ts';
 import type { Environment } from '#model/core/generated.ts';
 import {
@@ -12,6 +12,7 @@ import {
 } from '#plan/network/policies/mtls-policy.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
+import { isInSubset, type Membership } from '#mesh-agent/io/server-names.ts';
 import type { Discovery, Endpoint, Target } from '#mesh-agent/discovery/discovery.ts';
 import type { SiteGroups } from './balancer.ts';
 
@@ -35,6 +36,8 @@ export interface Route {
 export interface RoutingTable {
   target: Target;
   routes: readonly Route[];
+  /** For a subset: the keys of the endpoints that may keep their connections. */
+  members: ReadonlySet<string> | undefined;
   /** Undefined unless some of the routes lead to the caller's site, and some do not. */
   bySite: SiteGroups<Route> | undefined;
   /** Why policies allow none of the existing endpoints. */
@@ -51,12 +54,17 @@ export interface RoutingOptions {
   nodeId: string | undefined;
 }
 
+/** Returns what an instance has reported; undefined until its first response is due. */
+type MembershipOf = (service: string, instanceId: string) => Membership | undefined;
+
 export class Routing {
   readonly #options: RoutingOptions;
   readonly #tables = new Map<string, RoutingTable>();
+  readonly #membershipOf: MembershipOf;
 
-  constructor(options: RoutingOptions) {
+  constructor(options: RoutingOptions, membershipOf: MembershipOf) {
     this.#options = options;
+    this.#membershipOf = membershipOf;
   }
 
   /** Returns the routes to `service`, which includes the port if that is an extra one; undefined if it is not watched. */
@@ -84,12 +92,24 @@ export class Routing {
     const ownHosts = this.#options.ownHosts();
     const routes: Route[] = [];
     let refused: string | undefined;
-    for (const endpoint of target.endpoints) {
+    const { called, members } = this.#membersOf(parseCalledName(service).service, target);
+    for (const endpoint of called) {
       const dial = dialOf(resolution, { meshMode: target.meshMode, hasMeshPort: endpoint.meshPort !== undefined });
       if ('refused' in dial) refused ??= dial.refused;
       else routes.push(routeTo(target, endpoint, dial, ownHosts));
     }
-    return { target, routes, bySite: this.#groupBySite(target, routes), refused: routes.length === 0 ? refused : undefined };
+    return { target, routes, members, bySite: this.#groupBySite(target, routes), refused: routes.length === 0 ? refused : undefined };
+  }
+
+  /** Returns the endpoints for new calls. Of a subset, a leaving one gets them only if there is no other, as for the only primary. */
+  #membersOf(service: string, { endpoints, subset }: Target): { called: readonly Endpoint[]; members?: ReadonlySet<string> } {
+    if (subset === undefined) return { called: endpoints };
+    const { inside = [], unknown = [] } = Object.groupBy(endpoints, ({ instanceId }) => {
+      const membership = this.#membershipOf(service, instanceId);
+      return membership === undefined ? 'unknown' : isInSubset(membership, subset) ? 'inside' : 'outside';
+    });
+    const staying = inside.filter(({ isLeaving }) => !isLeaving);
+    return { called: staying.length > 0 ? staying : inside, members: new Set([...inside, ...unknown].map(keyOfEndpoint)) };
   }
 
   #groupBySite({ canary, endpoints, sites }: Target, routes: readonly Route[]): SiteGroups<Route> | undefined {

@@ -21,6 +21,8 @@ import type { Http2Request } from '#mesh-agent/http2/request.ts';
 import { noneDropped, ownInAnswers } from '#mesh-agent/http1/reserved-headers.ts';
 import { keyOfEndpoint, type Route, Routing, type RoutingOptions } from './route-table.ts';
 import { Waiting } from './request-queue.ts';
+import { SubsetWatches } from './subset-watches.ts';
+import { firstSubset, watchingName } from '#mesh-agent/io/server-names.ts';
 import { type Session, sessionOf } from './sticky.ts';
 
 export interface CallsOptions extends BasePorts, ConnectionsOptions, RoutingOptions {
@@ -68,6 +70,7 @@ export class Calls {
   readonly #balancer: Balancer;
   readonly #routing: Routing;
   readonly #connections: Connections;
+  readonly #subsets: SubsetWatches;
   readonly #waiting: Waiting;
   readonly #underWay = new Map<string, number>();
   /** When each service last had an endpoint. */
@@ -81,8 +84,13 @@ export class Calls {
     const { clock, random, limits } = options;
     this.#options = options;
     this.#balancer = new Balancer(clock, random);
-    this.#routing = new Routing(options);
+    this.#routing = new Routing(options, (service, id) => this.#subsets.membershipOf(service, id));
     this.#connections = new Connections(options, this.#routing);
+    this.#subsets = new SubsetWatches({
+      ...options,
+      connect: (service, address) => this.#connections.openToSidecar(service, address, watchingName),
+      onChange: () => this.changed(),
+    });
     this.#waiting = new Waiting(clock, limits.maxWaiting);
     this.#budget = limits.retryFloor;
     this.#budgetAt = clock.monotonic();
@@ -179,6 +187,7 @@ export class Calls {
 
   /** Updates routes and connections. Call after a change of discovery, policies, revocations or the identity. */
   changed(): void {
+    this.#subsets.changed();
     this.#routing.changed();
     this.#connections.changed();
     const targets = this.#options.discovery.targets();
@@ -189,6 +198,12 @@ export class Calls {
 
   close(): void {
     this.#connections.retire();
+  }
+
+  /** Also stops following subsets. Call after the last connection has closed. */
+  stop(): void {
+    this.#subsets.close();
+    this.close();
   }
 
   /** Resets all open connections. */
@@ -313,6 +328,11 @@ export class Calls {
 
   #callTo(target: string, found: Target): PendingCall {
     const traffic = trafficSettingsOf(found);
+    if (found.subset !== undefined) {
+      this.#subsets.follow(parseCalledName(target).service);
+      // The first call waits for the responses of the instances.
+      traffic.queue_ms = Math.max(traffic.queue_ms, this.#options.limits.discoveryMs);
+    }
     const startedAt = this.#options.clock.monotonic();
     return { target, traffic, startedAt, deadline: startedAt + traffic.timeout_ms, tried: new Set(), rounds: 0 };
   }
@@ -365,6 +385,14 @@ export class Calls {
       return { failure: new CallFailure('policy_refused', `could not call ${target}: ${table.refused}`), mayChange: false };
     if (table && table.routes.length > 0)
       return { failure: new CallFailure('overloaded', `every instance of ${target} is at its limit of open calls`), mayChange: true };
+    const subset = table?.target.subset;
+    if (subset !== undefined) {
+      const name = subset === firstSubset ? 'its first subset' : `the subset ${subset}`;
+      return {
+        failure: new CallFailure('no_endpoint', `no instance of ${parseCalledName(target).service} is in ${name}`),
+        mayChange: true,
+      };
+    }
     const isRecent = this.#options.clock.monotonic() - (this.#seenAt.get(target) ?? this.#seenBefore) < recentMs;
     // The caller can learn of a ready instance before this watch does, as after `apply --wait`.
     const mayChange = isRecent || table?.target.isStarting === true;

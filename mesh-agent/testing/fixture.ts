@@ -13,7 +13,7 @@ import type { Clock, Store, Timer } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import type { ClusterMeta, MTLSPolicy, Service, ServiceAddress, ServiceInstance } from '#model/core/generated.ts';
+import type { ClusterMeta, MTLSPolicy, Service, ServiceAddress, ServiceInstance, Subset } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { stringify } from 'smol-toml';
 import type { StreamConfig } from '#mesh-agent/config/config.ts';
@@ -60,6 +60,7 @@ export interface ServiceFile {
     everyPort?: boolean;
     sendsPeer?: boolean;
     extra?: ExtraPort[];
+    subsets?: Subset[];
   }[];
   /** `called`: an extra port of the service. */
   upstreams?: { service: string; port: number; called?: number }[];
@@ -296,12 +297,13 @@ export class Mesh {
       `[service]\nname = "${name}"\nprotocol = "${protocol}"\ncontrol_allow = ${JSON.stringify(allow)}`,
       ...(control === undefined ? [] : [`control_addr = "${controlHost}:${control}"`]),
       ...instances.map(
-        ({ id, app, mesh, draining = false, drainUntil, everyPort, sendsPeer, extra = [] }) =>
+        ({ id, app, mesh, draining = false, drainUntil, everyPort, sendsPeer, extra = [], subsets = [] }) =>
           `[[instance]]\nid = "${id}"\napp_addr = "127.0.0.1:${app}"\nmesh_bind_addr = "127.0.0.1:${mesh}"\ndraining = ${draining}` +
           (drainUntil === undefined ? '' : `\ndrain_until = "${new Date(drainUntil).toISOString()}"`) +
           (everyPort ? '\nevery_port = true' : '') +
           (sendsPeer ? '\npeer_id = true' : '') +
-          extra.map(extraPortToml).join(''),
+          extra.map(extraPortToml).join('') +
+          subsets.map((one) => `\n[[instance.subset]]\n${stringify(one)}`).join(''),
       ),
       ...upstreams.map(
         ({ called, service, port }) =>

@@ -7,7 +7,6 @@
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
 import { systemClock } from '#platform/time/clock.ts';
-import { parseCalledName } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { errorHeader, meshFailureOf } from './failures.ts';
 
@@ -120,7 +119,7 @@ function send(mesh: URL, name: string, path: string, options: CallOptions): Prom
       port: mesh.port || 80,
       method: options.method ?? (body === undefined ? 'GET' : 'POST'),
       path,
-      headers: { ...options.headers, host: name, 'x-photoncloud-service': parseCalledName(name).service, ...lengthOf(body) },
+      headers: { ...options.headers, host: name, 'x-photoncloud-service': name.replace(/:.*/, ''), ...lengthOf(body) },
     });
     let timedOut = false;
     const giveUp =

@@ -263,6 +263,7 @@ interface AdminService {
   problems: (string | { message?: string })[];
   taken: unknown;
   closed_streams?: object;
+  subsets?: [unknown, unknown][];
 }
 
 // These throw for a value of another type: a sidecar that was taken over must not stop the agent.
@@ -283,7 +284,17 @@ function number(value: unknown): number {
   throw new TypeError('it sent another value than a number');
 }
 
-const servedBy = ({ service, config_digest, instances, fingerprint_sha256, trusts, taken, problems, closed_streams }: AdminService) => ({
+const servedBy = ({
+  service,
+  config_digest,
+  instances,
+  fingerprint_sha256,
+  trusts,
+  taken,
+  problems,
+  closed_streams,
+  subsets,
+}: AdminService) => ({
   service: text(service),
   configDigest: text(config_digest),
   instances: texts(instances),
@@ -291,6 +302,7 @@ const servedBy = ({ service, config_digest, instances, fingerprint_sha256, trust
   trusts: texts(trusts),
   taken: texts(taken),
   ...(closed_streams && { closedStreams: Object.fromEntries(Object.entries(closed_streams).map(([name, code]) => [name, text(code)])) }),
+  ...(subsets && { subsets: subsets.map(([id, name]): [string, string] => [text(id), text(name)]) }),
   problems: problems.map((problem) => text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem)))),
 });
 

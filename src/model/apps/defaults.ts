@@ -50,10 +50,11 @@ export type ResolvedUpdate = Required<Omit<NonNullable<t.Service['update']>, 'fo
  * writable local volume, joined network) or `max_surge` is 0, else start-first. A writable local volume, a fixed published port and a fixed
  * address on an external network always force stop-first, with one instance unavailable.
  */
-export function updateSettingsOf(service: PortsSpec & Pick<t.Service, 'update'>, hasImageVolumes = false): ResolvedUpdate {
+export function updateSettingsOf(service: PortsSpec & Pick<t.Service, 'subsets' | 'update'>, hasImageVolumes = false): ResolvedUpdate {
   const update = service.update ?? {};
   const hasData = hasImageVolumes || dataVolumes(service.run).length > 0;
-  const isExclusive = hasData || hasExternalAddress(service.run) || machinePortsOf(service.run).length > 0;
+  // With subsets, the name of a slot leads to one instance.
+  const isExclusive = hasData || service.subsets !== undefined || hasExternalAddress(service.run) || machinePortsOf(service.run).length > 0;
   const isOverruled = isExclusive && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
   const isAlone =

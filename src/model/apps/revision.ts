@@ -8,12 +8,12 @@ import { extraPortsOf } from '#model/network/ports.ts';
 import { resolveRun } from './run.ts';
 
 /**
- * Computes a service's revision: 16 hex digits over run, ports, protocol, extra ports, resources, restart and a health check by command;
- * undefined if unmanaged. Explicit defaults, unknown fields, the content of env_file, and order (except in `command` and `args`) do not
- * change it. A field that is added later must be absent here by default, or an upgrade would replace all instances.
+ * Computes a service's revision: 16 hex digits over run, ports, protocol, extra ports, subsets, resources, restart and a health check by
+ * command; undefined if unmanaged. Explicit defaults, unknown fields, the content of env_file, and order (except in `command`, `args` and
+ * `subsets`) do not change it. A field that is added later must be absent here by default, or an upgrade would replace all instances.
  */
 export function revisionOf(
-  service: Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'resources' | 'restart' | 'health'>,
+  service: Pick<Service, 'run' | 'ports' | 'protocol' | 'extra_ports' | 'subsets' | 'resources' | 'restart' | 'health'>,
 ): string | undefined {
   if (!service.run) return undefined;
   const { http, grpc, tcp } = service.ports;
@@ -24,6 +24,7 @@ export function revisionOf(
     protocol: service.protocol,
     resources: { cpu_millicores, memory_bytes },
     extra_ports: extraPortsOf(service),
+    subsets: service.subsets?.map(({ expect, name, path, port, send }) => ({ expect, name, path, port, send })),
     restart: service.restart ?? 0,
     check: commandCheck(service),
   };

@@ -17,6 +17,7 @@ function canaryObstacle(service: Service): string | undefined {
   if (hasExternalAddress(run)) return 'only one can have its address on an external network';
   if (run?.unit !== undefined) return `a machine has only one unit ${run.unit}`;
   if (run?.join) return `each shares the namespaces of an instance of ${run.join.service}`;
+  if (service.subsets) return 'with subsets, the name of a slot leads to one instance';
   if (update?.max_surge === 0) return 'max_surge is 0';
   return update?.order === 'stop-first' ? 'the order is stop-first' : undefined;
 }
@@ -44,7 +45,7 @@ export function checkUpdate(service: Service, refuse: Refuse): void {
       'must be at least 1 with order start-first: the new instance starts while the old one still runs',
     );
   } else if (order === 'stop-first' && max_unavailable === 0) {
-    const why = update.order ? 'with order stop-first' : 'because a fixed host port or a writable volume needs stop-first';
+    const why = update.order ? 'with order stop-first' : 'because a fixed host port, a writable volume or subsets need stop-first';
     refuse(
       '$.update.max_unavailable',
       max_unavailable,

@@ -117,6 +117,8 @@ export function senderOf(remote: string): string {
 /** What a caller reaches: a service at its main port, or at one of its extra ports. */
 export interface CalledPort {
   service: string;
+  /** The name of a subset, or the number of a slot: `db.standby`, `db.0`. */
+  part?: string;
   /** Absent: the main port. */
   port?: number;
   /** Set for a UDP port: `dns:53/udp`. */
@@ -124,15 +126,19 @@ export interface CalledPort {
 }
 
 /** Formats a called port as a name, such as `back` or `back:9443`. */
-export function calledName({ port, service, udp }: CalledPort): string {
-  return port === undefined ? service : `${service}:${port}${udp ? '/udp' : ''}`;
+export function calledName({ part, port, service, udp }: CalledPort): string {
+  const host = part === undefined ? service : `${service}.${part}`;
+  return port === undefined ? host : `${host}:${port}${udp ? '/udp' : ''}`;
 }
 
 /** Parses a name that `calledName` has formatted. */
 export function parseCalledName(name: string): CalledPort {
   const at = name.indexOf(':');
-  if (at < 0) return { service: name };
-  return { service: name.slice(0, at), port: Number.parseInt(name.slice(at + 1)), ...(name.endsWith('/udp') && { udp: true }) };
+  const host = at < 0 ? name : name.slice(0, at);
+  const dot = host.indexOf('.');
+  const called = dot < 0 ? { service: host } : { service: host.slice(0, dot), part: host.slice(dot + 1) };
+  if (at < 0) return called;
+  return { ...called, port: Number.parseInt(name.slice(at + 1)), ...(name.endsWith('/udp') && { udp: true }) };
 }
 
 /** Checks whether clients read the host of a route as an IPv4 address. */

@@ -54,6 +54,16 @@ export type Ip = string;
  */
 export type Port = number;
 /**
+ * An instance is in the first subset whose check passes. The name of the service leads only to the first subset, `SERVICE.NUMBER.mesh` to the instance of a slot, and only the service itself reaches its `extra_ports`.
+ *
+ * @minItems 1
+ * @maxItems 4
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "subsets".
+ */
+export type Subsets = Subset[];
+/**
  * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
  *
  * @maxItems 64
@@ -97,6 +107,13 @@ export type BackupContent = 'files' | 'dump' | 'sqlite' | 'stopped';
  * via the `definition` "sha256".
  */
 export type Sha256 = string;
+/**
+ * Name of a subset.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "subset_name".
+ */
+export type SubsetName = string;
 /**
  * The environment of the cluster; it chooses the mesh defaults.
  *
@@ -830,6 +847,7 @@ export interface Assignment {
    * @maxItems 32
    */
   extra_ports?: InstancePort[];
+  subsets?: Subsets;
   /**
    * The sidecar.
    */
@@ -839,7 +857,7 @@ export interface Assignment {
      */
     mode: 'agent' | 'none';
     /**
-     * Set if calls to the service pass the sidecars also on one machine: it has `mtls_required` or `traffic.max_requests`.
+     * Set if calls to the service pass the sidecars also on one machine: it has `mtls_required`, `subsets` or `traffic.max_requests`.
      */
     needs_sidecars?: boolean;
     /**
@@ -1601,6 +1619,34 @@ export interface InstancePort {
   mesh_port?: number;
 }
 /**
+ * A group of instances, and its check.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "subset".
+ */
+export interface Subset {
+  /**
+   * `SERVICE.NAME.mesh` leads to its instances.
+   */
+  name: string;
+  /**
+   * A TCP port.
+   */
+  port?: number;
+  /**
+   * Path for an HTTP GET request; the status 200 passes.
+   */
+  path?: string;
+  /**
+   * Instead of `path`: text for a port with protocol tcp. It is no secret.
+   */
+  send?: string;
+  /**
+   * With `send`: a response that contains this text passes.
+   */
+  expect?: string;
+}
+/**
  * A TCP or UDP route.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -2141,6 +2187,13 @@ export interface CallTarget {
      * @maxItems 32
      */
     udp_ports?: Port[];
+    /**
+     * Names of its subsets.
+     *
+     * @minItems 1
+     * @maxItems 4
+     */
+    subsets?: SubsetName[];
     /**
      * Its name leads to every port of its containers.
      */
@@ -3322,6 +3375,10 @@ export interface InstanceReport {
   container_id?: string;
   container_address?: ContainerAddress;
   listening_ports?: ListeningPorts;
+  /**
+   * Name of a subset.
+   */
+  subset?: string;
   secret_versions?: SecretVersions;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies1;
@@ -5505,6 +5562,10 @@ export interface ServiceAddress {
   address: string;
   service: DnsLabel;
   /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  part?: string;
+  /**
    * A TCP port.
    */
   port?: number;
@@ -5633,6 +5694,10 @@ export interface ServiceInstance {
    */
   container_port?: number;
   listening_ports?: ListeningPorts;
+  /**
+   * Name of a subset.
+   */
+  subset?: string;
   secret_versions?: SecretVersions;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies1;
@@ -5764,6 +5829,7 @@ export interface ServiceRevision {
      * @maxItems 32
      */
     extra_ports?: ExtraPort[];
+    subsets?: Subsets;
     resources?: Resources;
     /**
      * The service's restart counter when the revision was created.
@@ -6049,6 +6115,7 @@ export interface Service {
    * @maxItems 32
    */
   udp_ports?: Port[];
+  subsets?: Subsets;
   /**
    * Whether callers must use mTLS if no policy applies.
    */

@@ -19,6 +19,7 @@ export const serviceOnly = [
   'pre_stop',
   'backup',
   'extra_ports',
+  'subsets',
 ] as const;
 
 /** Refuses fields that don't fit the kind: a job has no replicas, calls or updates, and a service has no runs. */

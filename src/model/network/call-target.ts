@@ -16,6 +16,7 @@ export function targetSpecOf(service: Service): TargetSpec {
     ports: port === undefined ? {} : { [protocol]: port },
     ...(extra.length > 0 && { extra_ports: extra }),
     ...(udp && { udp_ports: udp }),
+    ...(service.subsets && { subsets: service.subsets.map(({ name }) => name) }),
     ...(hasEveryPort(service) && { every_port: true }),
     ...(service.mtls_required && { mtls_required: true }),
     ...(mode === 'none' && { mesh_mode: mode }),

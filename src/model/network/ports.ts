@@ -42,8 +42,9 @@ export function calledProtocolOf({ ports, protocol }: Pick<t.Service, 'ports' | 
 }
 
 /** Checks whether a service's name leads to every port of its containers, with each port number unchanged. */
-export function hasEveryPort({ kind, mesh_mode: mode, run, stack }: Pick<t.Service, 'kind' | 'mesh_mode' | 'run' | 'stack'>): boolean {
-  return stack !== undefined && kind !== 'job' && mode !== 'none' && run !== undefined && abilitiesOf(run).hasOwnNetwork;
+export function hasEveryPort(service: Pick<t.Service, 'kind' | 'mesh_mode' | 'run' | 'stack' | 'subsets'>): boolean {
+  const { kind, mesh_mode: mode, run, stack, subsets } = service;
+  return stack !== undefined && !subsets && kind !== 'job' && mode !== 'none' && run !== undefined && abilitiesOf(run).hasOwnNetwork;
 }
 
 /** Checks whether any call can reach the service. */

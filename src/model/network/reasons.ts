@@ -36,7 +36,7 @@ const unroutedCauses = {
   },
   sidecars: {
     why: 'these calls must pass the sidecars, which know only names',
-    next: 'call the service by its name, or remove what requires the sidecars: a strict policy, mtls_required or traffic.max_requests of the service, or policy.local_calls = false of the node',
+    next: 'call the service by its name, or remove what requires the sidecars: a strict policy, mtls_required, subsets or traffic.max_requests of the service, or policy.local_calls = false of the node',
   },
 };
 export type UnroutedCause = keyof typeof unroutedCauses;
@@ -92,6 +92,13 @@ export const networkReasons = {
     ({ source, target, node }) => `node ${node} has refused calls from ${source} to ${target}: no policy allows them`,
     (_, { source, target }) =>
       `if ${source} should call ${target}, apply an MTLSPolicy with source_service: ${source}, target_service: ${target} and access: allow; otherwise one with access: deny`,
+  ),
+  subset_empty: row(
+    { subset: 'text' },
+    ({ subset }) => `no instance is in the subset ${subset}, so calls to the service fail`,
+    ({ service }) =>
+      `unless a failover is in progress, read photoncloud-ctl logs ${service}; the sidecar logs the responses to its checks: photoncloud-ctl logs node/NODE`,
+    'critical',
   ),
   mesh_off: row(
     {},

@@ -17,7 +17,8 @@ export function checkStack(service: Service, refuse: Refuse): void {
     const no = (why: string): void => refuse(`$.fixed_addresses.${network}`, address, 'network', why);
     if (!joinedNetworksOf(service).includes(network)) no('needs a service of a stack that joins this network');
     else if (addressKindOf(address) !== 'unicast') no('must be an address that a container can have, such as 172.23.0.8');
-    else if (!hasEveryPort({ ...service, kind: 'service' })) no('needs a container with a sidecar and a network of its own');
+    else if (!hasEveryPort({ ...service, kind: 'service' }))
+      no('needs a container with a sidecar and a network of its own, and no subsets');
   }
 }
 

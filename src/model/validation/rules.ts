@@ -32,6 +32,7 @@ import {
   reservedService,
 } from '#model/network/rules.ts';
 import { checkFloatingAddress } from '#model/ingress/floating-address.ts';
+import { checkSubsets } from '#model/network/subsets.ts';
 import { checkNode } from '#model/nodes/rules.ts';
 import { checkConstraints, checkGlobal } from '#model/placement/rules.ts';
 import { checkStack } from '#model/stacks/rules.ts';
@@ -65,7 +66,12 @@ function checkService(service: Service, refuse: Refuse): void {
     refuse('$.name', service.name, 'reserved', `${peopleCaller} is reserved for people in policies; choose another name`);
   checkStack(service, refuse);
   if (service.udp_ports && !hasEveryPort(service))
-    refuse('$.udp_ports', service.udp_ports, 'stack', 'are for the containers of a stack that have a sidecar and a bridge; leave them out');
+    refuse(
+      '$.udp_ports',
+      service.udp_ports,
+      'stack',
+      'are for the containers of a stack with a sidecar, a bridge and no subsets; leave them out',
+    );
   checkJob(service, refuse);
   checkGlobal(service, refuse);
   if (service.kind !== 'job' && calledProtocolOf(service) === undefined) checkPortless(service, refuse);
@@ -79,6 +85,7 @@ function checkService(service: Service, refuse: Refuse): void {
     );
   }
   checkExtraPorts(service, refuse);
+  checkSubsets(service, refuse);
   if (service.run) checkRun(service.run, service, refuse);
   checkUpdate(service, refuse);
   checkManagedOnly(service, refuse);

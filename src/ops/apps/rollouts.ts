@@ -189,7 +189,7 @@ export function undoTarget(
 /** Returns the service with the spec of a revision, and without a pause. Versions of secrets that are not part of a revision stay. */
 export function withRevision(service: Service, target: ServiceRevision, revisions: readonly ServiceRevision[]): Service {
   const { run: _run, ports: _ports, protocol: _protocol, resources: _resources, restart: _restart, ...rest } = withPause(service, false);
-  const { extra_ports: _extraPorts, health: _health, ...others } = rest;
+  const { extra_ports: _extraPorts, health: _health, subsets: _subsets, ...others } = rest;
   const { health: recorded, ...spec } = target.spec;
   const health = healthOfRevision(service.health, recorded);
   const next = { ...others, ...spec, run: withVersionsOf(spec.run, service.run), ...(health && { health }) };

@@ -16,6 +16,8 @@ export interface TunnelDestination {
   service: string;
   /** Absent: any ready instance of the service. */
   instance?: string;
+  /** Set for a service with subsets: its first one. If any instance reports a subset, only those of this one count as ready. */
+  subset?: string;
   /** The port that callers of the service reach; absent if it has none, or if its record is unreadable. */
   service_port?: number;
   /** Set for a service of a stack that declares no port: a local port then leads to the same port of the app. */
@@ -50,7 +52,8 @@ export async function findTunnelDestination(context: OpContext, { ports, subject
     throw new PhotonError('invalid_argument', `the service ${destination.service} has no port`, {
       next: `If its app listens on one, name it: photoncloud-ctl port-forward ${destination.service} :PORT`,
     });
-  return { ...destination, ...(port !== undefined && { service_port: port }) };
+  const subset = service?.subsets?.[0]?.name;
+  return { ...destination, ...(port !== undefined && { service_port: port }), ...(subset !== undefined && { subset }) };
 }
 
 /** Parses `db`, `service/db`, `db-0-k3f9x2`, `db/db-0-k3f9x2` and `instance/db-0-k3f9x2`. */
@@ -133,13 +136,17 @@ export class Tunnels<Channel> {
   /** Returns the ready instances, or the one that the operator has named, in any state. */
   #candidates(): ServiceInstance[] {
     const { destination, instances } = this.#options;
-    const { instance } = destination;
-    return instances().filter((one) => (instance === undefined ? isReady(one) : one.instance_id === instance));
+    const { instance, subset } = destination;
+    if (instance !== undefined) return instances().filter((one) => one.instance_id === instance);
+    // Instances of a revision without subsets report none.
+    const hasSubsets = subset !== undefined && instances().some((one) => one.subset !== undefined);
+    return instances().filter((one) => isReady(one) && (!hasSubsets || one.subset === subset));
   }
 
   #noInstance(): PhotonError {
-    const { instance, service } = this.#options.destination;
+    const { instance, service, subset } = this.#options.destination;
     if (instance !== undefined) return new PhotonError('not_found', `${instance} does not exist any more`);
-    return new PhotonError('not_found', `no instance of ${service} is ready`, { next: `To see why: photoncloud-ctl why ${service}` });
+    const state = subset === undefined ? 'ready' : `ready in the subset ${subset}`;
+    return new PhotonError('not_found', `no instance of ${service} is ${state}`, { next: `To see why: photoncloud-ctl why ${service}` });
   }
 }

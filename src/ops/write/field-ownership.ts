@@ -101,6 +101,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     container_address: 'agent',
     container_port: 'agent',
     listening_ports: 'agent',
+    subset: 'agent',
     secret_versions: 'agent',
     has_image_volumes: 'agent',
     written_volumes: 'agent',

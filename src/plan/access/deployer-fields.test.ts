@@ -39,6 +39,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.sandbox.cap_drop backup.dump backup.load backup.before backup.after`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
     harmless: `name mtls_required metadata mode replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
+      subsets.name subsets.port subsets.path subsets.send subsets.expect
       networks udp_ports routes.protocol databases.server databases.env databases.name
       placement.preferences.constraint placement.preferences.weight
       health.start_interval_s placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after

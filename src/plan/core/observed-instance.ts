@@ -20,6 +20,11 @@ export function mayAnswer({ reason_code: code, state }: Pick<ObservedInstance, '
   return state === 'unhealthy' && (code === 'node_lost' || code === 'rebooting');
 }
 
+/** Returns the subset of an instance; undefined if it is in none, or if its last report may no longer hold. */
+export function subsetOf(instance: Pick<ObservedInstance, 'state' | 'reason_code' | 'subset'>): string | undefined {
+  return instance.state === 'gone' || mayAnswer(instance) || instance.reason_code === 'sidecar_down' ? undefined : instance.subset;
+}
+
 const observedFields = [
   'state',
   'reason',
@@ -31,6 +36,7 @@ const observedFields = [
   'container_id',
   'container_address',
   'listening_ports',
+  'subset',
   'exit_code',
   'ended_at',
   'secret_versions',

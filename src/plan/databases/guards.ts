@@ -73,8 +73,8 @@ export function deletionRefusal(
 const replicationOption = /--(replSet|replicaof|slaveof|sentinel|cluster-enabled|wsrep)/;
 
 /** Returns a warning if a service for which `scalesOut` holds has a database. `backups`: those of its slots. */
-export function scaleWarning({ name, run }: Service, backups: readonly Backup[]): string | undefined {
-  if (!run || replicationOption.test(commandOf(run))) return undefined;
+export function scaleWarning({ name, run, subsets }: Service, backups: readonly Backup[]): string | undefined {
+  if (!run || subsets || replicationOption.test(commandOf(run))) return undefined;
   const isDumped = ({ snapshots, sources }: Backup): boolean =>
     ['dump', 'sqlite'].includes(snapshots[0]?.content ?? '') && dataVolumes(run).some(({ source }) => sources.includes(source));
   if (!runsDatabase(run) && !backups.some(isDumped)) return undefined;

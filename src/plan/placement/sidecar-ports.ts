@@ -10,7 +10,7 @@ import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, s
 /** Returns the sidecar part of an assignment. Allocates the control port and the upstream binds that the service lacks on the node. */
 export function allocateSidecar(
   use: NodeUse,
-  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'traffic' | 'upstreams'>,
+  service: Pick<Service, 'name' | 'kind' | 'mesh_mode' | 'mtls_required' | 'run' | 'stack' | 'subsets' | 'traffic' | 'upstreams'>,
   meshPort: number | undefined,
   run: Run | undefined,
 ): Assignment['mesh'] {

@@ -24,6 +24,7 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
     reason_details: _details,
     container_address: _address,
     container_port: _port,
+    subset: _subset,
     ...rest
   } = record;
   const routed = seen.container_address !== undefined && port !== undefined && { container_port: port };

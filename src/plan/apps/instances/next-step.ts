@@ -13,6 +13,7 @@ import {
 } from '#plan/network/firewall/updates.ts';
 import { tableOf, cgroupNameOf } from '#plan/network/firewall/table-names.ts';
 import { capabilitiesOf, containerOptionsOf, type ResolvedRun, resolveRun } from '#model/apps/run.ts';
+import { slotVariable } from '#model/network/subsets.ts';
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { Assignment, DriverName, Run } from '#model/core/generated.ts';
@@ -304,9 +305,10 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
   const ownPort = isContainer ? run?.env?.['PORT'] : undefined;
   const control = needsMesh(snapshot, assignment) ? controlAddress(snapshot, assignment.service) : undefined;
   const mesh = control === undefined ? {} : { PHOTONCLOUD_MESH: `http://${control}` };
+  const slot = assignment.subsets && { [slotVariable]: String(assignment.slot ?? 0) };
   // As with Docker Compose: PORT would override that of the image. Only PHOTONCLOUD_MESH has the address of `upstreams`.
   if (isContainer && assignment.stack !== undefined)
-    return { ...run?.env, ...taskEnvironment(assignment), ...(assignment.mesh.upstreams?.length && mesh) };
+    return { ...run?.env, ...taskEnvironment(assignment), ...slot, ...(assignment.mesh.upstreams?.length && mesh) };
   return {
     // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service overrides it.
     ...(app && !isContainer && listens(assignment) ? { HOST: app.addr } : {}),
@@ -320,6 +322,7 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
     PHOTONCLOUD_SERVICE: assignment.service,
     PHOTONCLOUD_INSTANCE: assignment.instance_id,
     PHOTONCLOUD_NODE: snapshot.nodeId,
+    ...slot,
     ...mesh,
   };
 }

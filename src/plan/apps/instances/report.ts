@@ -237,6 +237,8 @@ export interface InstanceFacts {
   copies?: CopyIds | undefined;
   /** Absent if it is unknown: the last one stays. */
   routed?: RoutedAddress | undefined;
+  /** Absent if it is unknown: the last one stays. */
+  member?: Pick<InstanceReport, 'subset'> | undefined;
 }
 
 /** Returns the record of an instance with what the agent observes now. */
@@ -245,6 +247,8 @@ export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: U
   const next: ServiceInstance = { ...rest, ...verdict, ...withListeningPorts(record, facts.listening) };
   if (facts.routed || verdict.state === 'gone') delete next.container_address;
   if (verdict.state !== 'gone') Object.assign(next, facts.routed);
+  if (facts.member) delete next.subset;
+  Object.assign(next, facts.member);
   if (facts.restarts > 0) next.restarts = facts.restarts;
   if (unit) next.container_id = unit.id;
   if (unit?.startedAt !== undefined) next.started = true;

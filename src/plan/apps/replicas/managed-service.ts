@@ -12,6 +12,7 @@ import { Placer } from '#plan/placement/placer.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import { hasWritableVolumes, mayWrite, tiesOf } from '#plan/volumes/placement.ts';
 import { type Adoption, adoptManual, withAdopted } from './adopt.ts';
+import { emptySubsetOf } from './empty-subset.ts';
 import { globalSlots } from './global.ts';
 import { type LastNodes, lastNodesOf } from './last-nodes.ts';
 import { isPlaceable } from '#plan/nodes/node-health.ts';
@@ -95,7 +96,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
     running: revisionsOf(running),
     heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
     nowMs,
-    isComplete: isComplete(running, revision, replicas, update.max_unavailable),
+    isComplete: isComplete(running, revision, replicas, update.max_unavailable) && emptySubsetOf(found.instances) === undefined,
     available: new Set(running.flatMap(({ available, record }) => (available && record.revision === revision ? [record.slot] : []))).size,
   });
   const adoptions = adoptManual(context, decision.target, found);

@@ -3,6 +3,7 @@
 import { explain } from '#model/explain/reasons.ts';
 import type { BlockedSlot, ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
 import { secretWait } from '#plan/apps/services/secrets.ts';
+import { emptySubsetOf } from './empty-subset.ts';
 import { planFollow } from './follow-tag.ts';
 import { storedNodesOf } from './last-nodes.ts';
 import type { ManagedService } from './managed-service.ts';
@@ -22,6 +23,8 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
   reportTimers(managed);
   const images = imagesOf(managed);
   const { conditions, follow } = planFollow(managed);
+  const subset = emptySubsetOf(managed.parts.instances);
+  const empty = subset === undefined ? [] : [{ type: 'subset_empty', ...explain('subset_empty', { subset }) }];
   return {
     revision,
     ...(revision !== managed.base && { baseRevision: managed.base }),
@@ -35,7 +38,7 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
       context.snapshot.tables.revisions.get(entry.record.name)?.get(revision)?.record.image_digest ??
       (images.size === 1 ? [...images.values()][0]?.digest : undefined),
     blocked: all,
-    conditions: [...(images.size > 1 ? [differentImages([...images.values()])] : []), ...conditions],
+    conditions: [...empty, ...(images.size > 1 ? [differentImages([...images.values()])] : []), ...conditions],
     lastNodes: storedNodesOf(managed.lastNodes),
   };
 }

@@ -112,7 +112,8 @@ export function progressOf(target: Target, observed: Observed): Progress {
   const behind = instances.filter(
     ({ secret_versions: has = [], state }) => state === 'ready' && observed.versions?.some((version) => !has.includes(version)),
   );
-  if (complete && !isStopping && rollout?.state !== 'progressing' && behind.length === 0) return { state: 'done', text: counts };
+  const isDue = isStopping || behind.length > 0 || status.conditions.some(({ type }) => type === 'subset_empty');
+  if (complete && !isDue && rollout?.state !== 'progressing') return { state: 'done', text: counts };
   const secrets = complete && behind.length > 0 ? `, ${behind.length} with a previous version of a secret` : '';
   return { state: 'waiting', text: `${counts}${secrets}${why ? `: ${why}` : ''}`, ...advice };
 }

@@ -12,12 +12,13 @@ export interface InstanceSpec {
 /** Returns the part of a service that determines its revision; undefined if it is unmanaged. */
 export function revisionSpecOf(service: Service): RevisionSpec | undefined {
   if (!service.run) return undefined;
-  const { run, ports, protocol, extra_ports, resources, restart, health } = service;
+  const { run, ports, protocol, extra_ports, subsets, resources, restart, health } = service;
   return {
     run,
     ports,
     protocol,
     ...(extra_ports && { extra_ports }),
+    ...(subsets && { subsets }),
     ...(resources && { resources }),
     ...(restart && { restart }),
     ...(health && { health }),

@@ -121,7 +121,8 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
     ...(protocol !== undefined && { protocol }),
     app: { addr: appAddressOf(use, meshModeOf(service)), port: instance.port, container_port: containerPort ?? instance.port },
     ...(instance.extra_ports && { extra_ports: instance.extra_ports }),
-    mesh: allocateSidecar(use, service, instance.mesh_port, run),
+    ...(spec.subsets && { subsets: spec.subsets }),
+    mesh: allocateSidecar(use, spec.subsets ? { ...service, subsets: spec.subsets } : service, instance.mesh_port, run),
     ...endingOf(service),
   };
 }

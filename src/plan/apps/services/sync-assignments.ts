@@ -144,7 +144,8 @@ function desiredAssignment(
   { record }: Entry<Assignment>,
   digest: string | undefined,
 ): Assignment | undefined {
-  const service = entry.record;
+  // The calls of an instance with subsets pass its sidecar until its end.
+  const service = record.subsets ? { ...entry.record, subsets: record.subsets } : entry.record;
   const running = record.desired === 'running' && record.drain_deadline === undefined;
   const plain = (service.upstreams ?? []).length === 0 && (record.mesh.upstreams ?? []).length === 0;
   const hasSameWay = (record.mesh.needs_sidecars ?? false) === needsSidecars(service);

@@ -1,6 +1,6 @@
 // The configuration of a service's sidecar, as data. The agent renders it as TOML, and saves it for its next run. Pure.
 import type { CalledPort } from '#model/core/address.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { Service, Subset } from '#model/core/generated.ts';
 import type { Stream } from '#model/ingress/routes.ts';
 
 /** Where the app listens, and where its sidecar accepts calls for it. Each is `ADDRESS:PORT`. */
@@ -15,6 +15,7 @@ export interface SidecarInstance extends Inbound {
   peer_id?: boolean;
   draining: boolean;
   drain_until?: string;
+  subset?: Subset[];
   extra_port?: (Inbound & { port: number; protocol: Service['protocol'] })[];
 }
 

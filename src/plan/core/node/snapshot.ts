@@ -203,6 +203,8 @@ export interface ServedView {
   taken: string[];
   /** TCP and UDP routes at which it does not listen, such as `5432/tcp`: the system's error code, or `pending`. */
   closedStreams?: Record<string, string>;
+  /** The instances that are in a subset. */
+  subsets?: [instance: string, subset: string][];
 }
 
 /** A program that the agent runs for itself, such as a sidecar. */

@@ -26,6 +26,7 @@ import {
   replaceAdvice,
   type Why,
 } from './parts.ts';
+import { subsetOf } from '#plan/core/observed-instance.ts';
 
 /** Adds the instance to the answer; false if nothing of it exists. */
 export function explainInstance(why: Why, service: string, id: string): boolean {
@@ -83,7 +84,10 @@ export function instanceLine(why: Why, record: ServiceInstance): string {
   const where = node.health === 'alive' ? record.node_id : `${record.node_id}, which ${whyNotPlaceable(node)}`;
   const text = record.state === 'completed' ? explain('completed').message : record.reason;
   const reason = text === undefined ? '' : `: ${text}`;
-  return `${record.instance_id} on ${where}: ${record.state}${ending}${reason}`;
+  const subset = subsetOf(record);
+  const isOutside = record.state === 'ready' && assignmentOfInstance(why, record.service, record.instance_id)?.subsets;
+  const member = subset === undefined ? (isOutside ? ', in no subset' : '') : `, ${subset}`;
+  return `${record.instance_id} on ${where}: ${record.state}${member}${ending}${reason}`;
 }
 
 /** Adds what prevents an instance from being ready. */

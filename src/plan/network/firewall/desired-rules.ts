@@ -1,6 +1,6 @@
 // Decides the rules of a node's firewall: who reaches which bridge and port, and the way of connections to virtual addresses. Pure.
 // Guarantees: the bridge of a service is internal while any of its instances here is, because a container can take the address of its neighbour.
-import { parseCalledName } from '#model/core/address.ts';
+import { calledName, parseCalledName } from '#model/core/address.ts';
 import { isOnTrial } from '#model/network/trial.ts';
 import type { BridgeRule, ExtraPort, FirewallRules, HostService, NamedCaller, PortRule } from '#plan/core/node/firewall-rules.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
@@ -119,8 +119,8 @@ function hostServicesOf(snapshot: NodeSnapshot, { cgroups }: PacketFilterSnapsho
 /** Returns the extra ports of all services. Without an address of the service itself, no name leads to them. */
 function extraPortsOf(addresses: ReadonlyMap<string, string>): ExtraPort[] {
   const ports = [...addresses].flatMap(([name, to]) => {
-    const { port, service, udp: isUdp = false } = parseCalledName(name);
-    const address = addresses.get(service);
+    const { port, udp: isUdp = false, ...host } = parseCalledName(name);
+    const address = addresses.get(calledName(host));
     return port === undefined || address === undefined ? [] : [[name, { address, port, to, isUdp }] as const];
   });
   return valuesByKey(ports);

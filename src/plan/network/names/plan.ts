@@ -17,6 +17,7 @@ import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import { nameAccessOf } from '#plan/grants/reserved.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';
+import { partsOf, withRunningSubsets } from '#plan/network/sidecars/subsets.ts';
 
 /** Plans the writes of address records, as one transaction for each service. */
 export function planAddresses(snapshot: ClusterSnapshot): ClusterAction[] {
@@ -102,7 +103,7 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
     const ungranted = accessBeyond(tables.grants.get(name)?.record.access ?? [], nameAccessOf(record, reserved));
     const aliases = (record.aliases ?? []).filter((alias) => !ungranted.includes(`name:${alias}`));
     const fixed = Object.entries(record.fixed_addresses ?? {}).filter(([, address]) => !ungranted.includes(`name:${address}`));
-    const isEveryPort = 'address' in record ? record.every_port : hasEveryPort(record);
+    const isEveryPort = 'address' in record ? record.every_port : hasEveryPort(withRunningSubsets(tables, record));
     namings.set(name, {
       stack: record.stack,
       ...(aliases.length > 0 && { aliases }),
@@ -114,16 +115,20 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
   return namings;
 }
 
-/** Returns all services, their extra ports (`back:9443`) and the names that records mention, each with its lowest create_revision. */
-function namesToAddress({ policies, services }: ClusterTables): Map<string, number> {
+/** Returns all services, their parts and ports (`db.0`, `back:9443`) and the names that records mention, with the lowest create_revision. */
+function namesToAddress(tables: ClusterTables): Map<string, number> {
+  const { policies, services } = tables;
   const names = new Map<string, number>();
   const add = (name: string, revision: number): void => {
     if (revision < (names.get(name) ?? Number.POSITIVE_INFINITY)) names.set(name, revision);
   };
-  for (const { createRevision, record } of services.values()) {
-    add(record.name, createRevision);
+  for (const { createRevision, record: stored } of services.values()) {
+    const record = withRunningSubsets(tables, stored);
     const ports = hasEveryPort(record) ? declaredPortsOf(record) : (record.extra_ports ?? []).map(({ port }) => port);
-    for (const port of ports) add(calledName({ service: record.name, port }), createRevision);
+    for (const host of [{ service: record.name }, ...partsOf(tables, record).map((part) => ({ service: record.name, part }))]) {
+      add(calledName(host), createRevision);
+      for (const port of ports) add(calledName({ ...host, port }), createRevision);
+    }
     for (const port of record.udp_ports ?? []) add(calledName({ service: record.name, port, udp: true }), createRevision);
     for (const { service } of record.upstreams ?? []) add(service, createRevision);
     for (const name of dependenciesOf(record)) add(name, createRevision);

@@ -77,9 +77,9 @@ export function decideAddresses(facts: AddressFacts): AddressDecisions {
   return decisions;
 }
 
-/** Returns the stack, aliases and networks for the address of a port. Only the main port has them. */
-function namingOf(namings: AddressFacts['namings'], { port, service }: CalledPort): Naming {
-  return (port === undefined && namings.get(service)) || {};
+/** Returns the stack, aliases and networks for the address of a port. Only the main port of the service's own name has them. */
+function namingOf(namings: AddressFacts['namings'], { part, port, service }: CalledPort): Naming {
+  return (port === undefined && part === undefined && namings.get(service)) || {};
 }
 
 /** Returns the updated record of an address in use, or undefined if it is up to date. */

@@ -2,6 +2,7 @@
 // Guarantees: a policy with `access` for exactly this pair decides, then a common network, then the most specific policy with `access`, in
 // the same order as for the mode, then one that names both services, then the cluster's `mesh_access`. Routes of a service admit Caddy
 // unless a policy denies it. A caller without an identity could be any service, so it is allowed only if every service is.
+// The instances of a service with subsets call each other as on a common network.
 // People are allowed unless a policy denies it: their role could also change the policies.
 import type { TargetSpec } from '#model/network/call-target.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
@@ -24,7 +25,7 @@ export interface AnonymousQuery extends PolicyScope {
   /** The cluster's default. */
   meshAccess: Access;
   /** The target's record, if it is known. */
-  targetService?: Pick<TargetSpec, 'has_routes'> | 'unknown' | undefined;
+  targetService?: Pick<TargetSpec, 'has_routes' | 'subsets'> | 'unknown' | undefined;
 }
 
 /** The input of `decideAccess`. */
@@ -36,7 +37,7 @@ export interface AccessQuery extends AnonymousQuery {
 export type AccessRule =
   | DecidingPolicy
   | { from: 'network'; network: string }
-  | { from: 'routes' | 'role' }
+  | { from: 'routes' | 'role' | 'peers' }
   | { from: 'mesh_access'; access: Access };
 
 /** Whether a call is allowed, and the rule that decides it. */
@@ -56,10 +57,12 @@ export function meshAccessOf(meta: Pick<ClusterMeta, 'mesh_access'> | undefined)
 export function decideAccess(query: AccessQuery, source: string | undefined): AccessDecision {
   if (source === undefined) return decideAnonymous(query);
   const network = commonNetwork(query.networksOf, source, query.target);
-  if (network === undefined) return decide(query, source);
+  const isPeer = source === query.target && typeof query.targetService === 'object' && query.targetService.subsets !== undefined;
+  if (network === undefined && !isPeer) return decide(query, source);
   // A `deny` with `*` closes a service to the rest of the cluster, and must not break its stack.
   const policy = mostSpecific(query, source, hasAccess);
-  return policy && namesBoth(policy) ? decisionOf(policy) : { allowed: true, rule: { from: 'network', network } };
+  if (policy && namesBoth(policy)) return decisionOf(policy);
+  return { allowed: true, rule: network === undefined ? { from: 'peers' } : { from: 'network', network } };
 }
 
 /** Decides whether a caller without an identity may call the target. It is on no network. */
@@ -80,6 +83,8 @@ export function describeAccess(rule: AccessRule): string {
       return `the network ${rule.network}`;
     case 'routes':
       return 'the routes of the service';
+    case 'peers':
+      return 'the subsets of the service';
     case 'role':
       return 'the role operator';
     case 'mesh_access':

@@ -1,12 +1,14 @@
 // Decides which calls may stay in the kernel, for the agent and photoncloud-ctl. Pure.
 // Guarantees: a call that the sidecars would refuse, or for which a policy or the target asks for TLS, never does.
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import type { TargetSpec } from '#model/network/call-target.ts';
 import { trafficSettingsOf } from '#model/network/defaults.ts';
 import { decideAccess, type AccessQuery } from './access-policy.ts';
 import { resolvePolicy } from './mtls-policy.ts';
 
 /** Checks whether the service asks for something that only sidecars do. */
-export function needsSidecars(service: Pick<Service, 'mtls_required' | 'traffic'>): boolean {
+export function needsSidecars(service: Pick<Service | TargetSpec, 'mtls_required' | 'subsets' | 'traffic'>): boolean {
+  if (service.subsets) return true;
   return service.mtls_required === true || trafficSettingsOf(service).max_requests !== trafficSettingsOf({}).max_requests;
 }
 

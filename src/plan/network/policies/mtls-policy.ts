@@ -23,7 +23,7 @@ export interface ModeSettings {
 }
 
 /** The target's record: undefined if there is none, 'unknown' if it can't be read. */
-export type PolicyTarget = Pick<TargetSpec, 'mtls_required' | 'mesh_mode' | 'has_routes'> | 'unknown' | undefined;
+export type PolicyTarget = Pick<TargetSpec, 'mtls_required' | 'mesh_mode' | 'has_routes' | 'subsets'> | 'unknown' | undefined;
 
 /** The input of `resolvePolicy`. */
 export interface PolicyQuery extends AnonymousQuery {
@@ -38,6 +38,7 @@ export type PolicyRule =
   | { from: 'forced' }
   | { from: 'config'; mode: Transport }
   | DecidingPolicy
+  | { from: 'subsets' }
   | { from: 'service_flag' }
   | { from: 'service_unknown' }
   | { from: 'access' }
@@ -75,6 +76,8 @@ export function resolvePolicy(query: PolicyQuery): Resolution {
   if (settings?.forceDisabled) return fill(rowOfMode.plain, environment, { from: 'forced' });
   if (settings && settings.config !== 'auto')
     return fill(rowOfMode[settings.config], environment, { from: 'config', mode: settings.config });
+  // The handshake names the subset, and identifies the peers.
+  if (typeof targetService === 'object' && targetService.subsets) return fill(rowOfMode.mtls, environment, { from: 'subsets' });
   const policy = mostSpecific(query, query.source, hasMode);
   if (policy) return fill({ mode: policy.mode, mtlsRequired: policy.mtls_required }, environment, decidingPolicy(policy));
   if (targetService === 'unknown') return fill(rowOfMode.mtls, environment, { from: 'service_unknown' });
@@ -150,6 +153,8 @@ export function describeRule(rule: PolicyRule): string {
       return `the configured mode ${rule.mode}`;
     case 'policy':
       return describePolicy(rule);
+    case 'subsets':
+      return "the target's subsets";
     case 'service_flag':
       return "the target's own mtls_required";
     case 'service_unknown':

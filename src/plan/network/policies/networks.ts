@@ -13,7 +13,7 @@ export type JoinedNetworks = ReadonlyMap<string, readonly string[]>;
 export function networksInAddresses(addresses: Iterable<ServiceAddress>): JoinedNetworks {
   const found = new Map<string, readonly string[]>();
   for (const address of addresses) {
-    if (address.port !== undefined || address.released_at !== undefined) continue;
+    if (address.port !== undefined || address.part !== undefined || address.released_at !== undefined) continue;
     // One of two addresses is outdated, such as the last valid version of an unreadable record.
     const [joined, other] = [joinedNetworksOf(address), found.get(address.service)];
     found.set(address.service, other?.filter((network) => joined.includes(network)) ?? joined);

@@ -9,6 +9,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { reservedService } from '#model/network/rules.ts';
 import type { ForwardAuth } from '#model/ingress/route-options.ts';
 import { sitePartOf, sitesOf } from './sites.ts';
+import { withRunningSubsets } from './subsets.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { indexInvalid, type InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -75,12 +76,13 @@ function planTarget({ invalid, sites, tables }: Facts, name: string, isAsked: bo
   // Sidecars remember the content of a record that became invalid, and nothing here can replace it.
   if (!service && remains && (current?.record.spec || broken)) return [];
   const bare = remains ? { service: name, ...(isInvalid && { invalid: true }) } : undefined;
-  const spec = service && { ...targetSpecOf(service.record), ...(isAsked && { has_routes: true }) };
+  const running = service && withRunningSubsets(tables, service.record);
+  const spec = running && { ...targetSpecOf(running), ...(isAsked && { has_routes: true }) };
   const record: CallTarget | undefined = spec ? { service: name, spec, ...sitePartOf(tables, invalid, sites, name) } : bare;
   if (current && sameJson(current.record, record)) {
     const basis = sites.size > 0 ? { sites, touched: tables.touched.get(name) } : undefined;
     // The site of a node with an invalid record is that of the previous record.
-    if (service && !isAsked && invalid.nodes.size === 0) matching.set(service, { target: current, basis });
+    if (service && running === service.record && !isAsked && invalid.nodes.size === 0) matching.set(service, { target: current, basis });
     return [];
   }
   const key = keyOf(tables.clusterId, 'call-target', name);

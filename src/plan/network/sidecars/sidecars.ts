@@ -66,7 +66,7 @@ function isCalled(assignment: Assignment): boolean {
 
 /** Returns the entry of an instance, or none if no calls can reach the app yet. */
 function instanceTable(snapshot: NodeSnapshot, work: LocalInstance, network: UnitNetwork | undefined): SidecarInstance[] {
-  const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp' } = work.assignment;
+  const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp', subsets } = work.assignment;
   const app = appEndpoint(work, network);
   // At the address of any other app, further ports are those of the machine.
   const hasEveryPort = mesh.every_port === true && app?.container === 'own';
@@ -74,7 +74,9 @@ function instanceTable(snapshot: NodeSnapshot, work: LocalInstance, network: Uni
   if (app.container !== 'own' && lacksPorts(snapshot, work)) return [];
   // Callers close idle HTTP and gRPC connections themselves.
   const protocols = [protocol, ...extra.map((one) => one.protocol)];
-  const until = protocols.includes('tcp') ? drainEndsAt(work) : undefined;
+  // With subsets, the ports stay open until the app has ended: it may be the only primary, and its peers take over from it.
+  const draining = isEnding(work) && !subsets;
+  const until = protocols.includes('tcp') && !subsets ? drainEndsAt(work) : undefined;
   const { addr } = mesh.bind;
   const ports = extra.flatMap((one) => {
     const { addr: host, port } = extraEndpoint(app, one);
@@ -90,8 +92,9 @@ function instanceTable(snapshot: NodeSnapshot, work: LocalInstance, network: Uni
       ...(hasEveryPort && { every_port: true }),
       // A deployer could turn off `traffic.peer_id`, and then forge the header for the operator's app.
       ...(!work.assignment.managed && protocols.includes('grpc') && { peer_id: true }),
-      draining: isEnding(work),
+      draining,
       ...(until !== undefined && { drain_until: timestamp(until) }),
+      ...(subsets && { subset: subsets }),
       ...(ports.length > 0 && { extra_port: ports }),
     },
   ];
@@ -161,6 +164,13 @@ export function isServed({ mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> 
 /** Checks whether the sidecar listens at the mesh ports of this instance. Until then, another program may. */
 export function hasMeshPorts(served: NodeSnapshot['mesh']['served'], { instance_id: id, service }: Assignment): boolean {
   return served.get(service)?.instances.includes(id) === true;
+}
+
+/** Returns the subset of an instance, as its sidecar reports it; undefined if the sidecar does not respond. */
+export function servedSubset(served: NodeSnapshot['mesh']['served'], assignment: Assignment): { subset?: string } | undefined {
+  const view = served.get(assignment.service);
+  const [, subset] = view?.subsets?.find(([id]) => id === assignment.instance_id) ?? [];
+  return view && (subset !== undefined && assignment.subsets?.some(({ name }) => name === subset) ? { subset } : {});
 }
 
 /**

@@ -158,7 +158,9 @@ class Pipe {
 
   cut(): void {
     this.#waiting.length = 0;
-    if (!this.#from.destroyed) this.#from.resetAndDestroy();
+    // While a socket sends its end, a reset fails with EINVAL, and the process then never exits.
+    if (this.#from.writableEnded && !this.#from.writableFinished) this.#from.destroy();
+    else if (!this.#from.destroyed) this.#from.resetAndDestroy();
   }
 
   /** Each timer delivers the oldest chunk, so that a shorter delay never changes the order. */

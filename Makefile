@@ -68,6 +68,7 @@ test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) fo
 setup-all: setup ## Also install what only `make test-all` needs, as root. Needs micromamba
 	@e2e/setup.sh all
 	@node e2e/machines/systems.ts all
+	@e2e/machines/apt.sh >/dev/null
 	@e2e/conda.sh
 
 test-all: setup-all ## Run the checks and all tests that have not passed on this tree, as root. Needs micromamba

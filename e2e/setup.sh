@@ -29,7 +29,7 @@ if [[ ${1:-} == all ]]; then
   package_of+=([rabbitmq-server]=rabbitmq-server [amqp-get]=amqp-tools [mosquitto]=mosquitto [mosquitto_sub]=mosquitto-clients)
   package_of+=([s6-svscan]=s6 [php]=php-cli [nginx]=nginx [rclone]=rclone)
   package_of+=([mariadb-dump]=mariadb-client [rsync]=rsync [restic]=restic [getfattr]=attr [setfacl]=acl [sqlite3]=sqlite3)
-  package_of+=([rpmbuild]=rpm [qemu-aarch64-static]=qemu-user-static [man]=man-db)
+  package_of+=([rpmbuild]=rpm [qemu-aarch64-static]=qemu-user-static [man]=man-db [dpkg-scanpackages]=dpkg-dev)
   file_of+=([libstdc++6-arm64-cross]=/usr/aarch64-linux-gnu/lib/libstdc++.so.6)
   file_of+=([wordpress]=/usr/share/wordpress/index.php [php-mysql]=/usr/share/php8.2-mysql/mysql/mysqli.ini)
 fi

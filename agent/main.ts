@@ -18,7 +18,16 @@ import { version } from '#platform/version.ts';
 import type { Log } from '#platform/ports.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { VolumeReport } from '#api/protocol.ts';
-import { askAddresses, askBackupKeys, askLogin, createSigner, reportPush, reportVolume, type SignerOptions } from '#api/signer-client.ts';
+import {
+  askAddresses,
+  askBackupKeys,
+  askImageSources,
+  askLogin,
+  createSigner,
+  reportPush,
+  reportVolume,
+  type SignerOptions,
+} from '#api/signer-client.ts';
 import { reachRepository } from '#api/repository-client.ts';
 import { known } from '#ops/store/known.ts';
 import { Agent } from '#agent/loops/agent.ts';
@@ -37,6 +46,8 @@ import { findParts } from './join/initial-config.ts';
 import { type Flags, readFlags } from './flags.ts';
 import { hasJoined, credentialsReader } from '#agent/certificates/node-certificate.ts';
 import { PushedImages } from './images/pushed-images.ts';
+import { SavedImages } from './images/saved-images.ts';
+import { ImageTransfers } from './images/transfers.ts';
 import { joinCluster } from './join/join.ts';
 import type { MachineFacts } from '#agent/core/interfaces.ts';
 import type { LoopInterfaces } from '#agent/loops/interfaces.ts';
@@ -84,6 +95,7 @@ interface MainInterfaces extends LoopInterfaces {
   api?: AgentApi;
   logs?: NodeLogs;
   pushed?: PushedImages;
+  saved?: SavedImages | undefined;
   usage: UsageMeter;
 }
 
@@ -139,7 +151,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     policy,
     engines,
     findCopy,
-    openHandlers: (tools) => openHandlers({ ...forOrders, findCopy, pushed: api?.pushed }, tools),
+    openHandlers: (tools) => openHandlers({ ...forOrders, findCopy, pushed: api?.pushed, saved: api?.saved }, tools),
     processes: starter,
     prober: createProber(),
     ...ofMachine,
@@ -188,15 +200,10 @@ interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'st
 /** Opens the API for users, unless it is switched off. */
 async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<MainInterfaces>> {
   const { asking, credentials, drivers, engines, log, outputs, policy, store, usage } = parts;
-  // Also without the API: the node still has the images of earlier pushes.
-  const pushed = new PushedImages({
-    clock: systemClock,
-    log,
-    store: drivers.find(({ pushes }) => pushes)?.pushes,
-    disk: () => engineDiskOf(drivers, 'images'),
-    report: (push) => reportPush(asking, push),
-  });
-  if (!config.agent_api.enabled) return { pushed };
+  // Also without the API: the node still has the images of earlier pushes, builds images, and gets them from others.
+  const images = openImages(config, parts);
+  const { pushed, transfers } = images;
+  if (!config.agent_api.enabled) return images;
   const logs = new NodeLogs(config, drivers, outputs, { clock: systemClock, log });
   const report = (volume: VolumeReport): Promise<void> => reportVolume(asking, volume);
   const volumes = new NodeVolumes({
@@ -214,18 +221,36 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     foreign: drivers.find(({ foreign }) => foreign)?.foreign,
     externalNetworks: drivers.find(({ externalNetworks }) => externalNetworks)?.externalNetworks,
     images: pushed,
+    transfers,
     addressesOf: (peers: readonly string[]) => askAddresses(asking, { peers }),
     debug: openDebug(parts, (id) => pushed.isOpenToAll(id)),
   };
   const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };
   try {
     const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules, onOrders: (tools) => volumes.useOrders(tools) });
-    return { api, logs, pushed, apiPort: api.port, tunnels: api.tunnels, volumes, keepLogs: logs.keep.bind(logs) };
+    return { ...images, api, logs, apiPort: api.port, tunnels: api.tunnels, volumes, keepLogs: logs.keep.bind(logs) };
   } catch (error) {
     log.error({ err: error }, 'could not serve the API: people cannot read logs or use other functions here');
     logs.close();
-    return { pushed };
+    return images;
   }
+}
+
+function openImages({ data_dir: dataDir }: AgentConfig, { asking, drivers, log, policy, store }: ApiParts) {
+  const engine = drivers.find(({ pushes }) => pushes)?.pushes;
+  const pushed = new PushedImages({
+    clock: systemClock,
+    log,
+    store: engine,
+    disk: () => engineDiskOf(drivers, 'images'),
+    report: (push) => reportPush(asking, push),
+  });
+  const askSources = (image: string, receiver: string) => askImageSources(asking, { image, receiver });
+  // Separate, so that no slow receiver delays a build.
+  const [built, sent] = ['built', 'sent'].map((name) => engine && new SavedImages(engine, `${pathsOf(dataDir).orders}/${name}-image`));
+  const transfers =
+    sent && new ImageTransfers({ ...asking, store, random: systemRandom, policy: policy.rules, pushed, saved: sent, askSources });
+  return { pushed, saved: built, transfers };
 }
 
 function usageMeterOf({ data_dir }: AgentConfig, { cpuMillicores, memoryBytes }: MachineFacts, drivers: readonly Driver[]): UsageMeter {

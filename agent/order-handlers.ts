@@ -17,6 +17,9 @@ import { Rsync } from '#agent/moves/rsync.ts';
 import { sendHandler } from '#agent/moves/send.ts';
 import { cloneHandler } from '#agent/moves/clone.ts';
 import { takeoverHandlers, type TakeoverParts } from '#agent/stacks/takeover.ts';
+import { Builds } from '#agent/images/builds.ts';
+import type { PushedImages } from '#agent/images/pushed-images.ts';
+import type { SavedImages } from '#agent/images/saved-images.ts';
 
 /** What main.ts gives to handlers. */
 export interface HandlerParts extends BackupParts, PeerOptions, TakeoverParts {
@@ -27,6 +30,8 @@ export interface HandlerParts extends BackupParts, PeerOptions, TakeoverParts {
   findCopy: FindCopy;
   api: AgentApi | undefined;
   named: VolumeDirectories | undefined;
+  pushed: PushedImages | undefined;
+  saved: SavedImages | undefined;
 }
 
 export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandlers {
@@ -35,7 +40,9 @@ export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandl
   const moving = { ...parts, ...tools, copies, rsync: new Rsync(`${directory}/rsync`) };
   const receive = new Receiver({ ...moving, scratch: new Scratch(copies, tools.marks, parts.named), servesApi: parts.api !== undefined });
   parts.api?.useOrders(tools, receive);
+  const { oneShots, pushed, saved } = parts;
   return {
+    ...(oneShots && pushed && saved && { build: new Builds({ ...parts, ...tools, oneShots, pushed, saved }) }),
     send: sendHandler({ ...moving, directory: `${directory}/send` }),
     receive,
     outdate: outdateHandler(copies, tools.marks, parts.findCopy),

@@ -36,6 +36,7 @@ import { createControllerMetrics } from './metrics.ts';
 import { openOwnStore } from './store/connect.ts';
 import { backupArgument, runBackupWorker } from '#controller/store/backup-worker.ts';
 import { whenAborted } from '#platform/promises.ts';
+import { imageSourcesFor } from '#plan/images/sources.ts';
 
 const dayMs = 86_400_000;
 
@@ -72,7 +73,9 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const chainWitness = startChainWitness(audit, chain);
   const running: { controller?: Controller } = {};
   const neededImages: ApiOptions['neededImages'] = (images) => running.controller?.neededImages(images);
-  const ofApi = { store, log, audit, endpoints, inspector, neededImages };
+  const imageSources: ApiOptions['imageSources'] = (image, receiver) =>
+    running.controller?.knowsCluster() ? imageSourcesFor(running.controller.tables, image, receiver) : undefined;
+  const ofApi = { store, log, audit, endpoints, inspector, neededImages, imageSources };
   const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
   const identityFile = stateFile('controller')?.concat('.json');
   const network = networkOf(settings, { store, endpoints });
@@ -159,7 +162,8 @@ async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log):
   return CaDirectory.open({ caDir: api.ca_dir, clusterId: cluster.cluster_id, clock: systemClock, log, passphrase });
 }
 
-interface ApiParts extends Pick<ApiOptions, 'store' | 'audit' | 'authorities' | 'endpoints' | 'inspector' | 'neededImages'> {
+interface ApiParts
+  extends Pick<ApiOptions, 'store' | 'audit' | 'authorities' | 'endpoints' | 'inspector' | 'neededImages' | 'imageSources'> {
   log: Log;
 }
 

@@ -1,5 +1,5 @@
 // The agent's API for people's tools; src/api/agent-protocol.ts defines it.
-// Guarantees: except for the sender of a move, answers only clients whose certificate the store lists, and ends their open requests within seconds if that changes. Each
+// Guarantees: except for moves and images between nodes, answers only clients whose certificate the store lists, and ends their open requests within seconds if that changes. Each
 // client has its own budget, and one that reads slowly or not at all delays no other. No request ends the agent.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { FastifyInstance } from 'fastify';
@@ -15,12 +15,15 @@ import type { OrderTools } from '#agent/volumes/orders/handler.ts';
 import { copiesPath } from '#agent/moves/peer.ts';
 import type { Receiver } from '#agent/moves/receive.ts';
 import type { PassResult } from '#agent/core/part.ts';
+import { type ImageTransfers, peerImagesPath } from '#agent/images/transfers.ts';
 
 export interface AgentApiOptions extends Omit<ClusterPorts, 'random'>, RouteOptions {
   listen: string;
   /** The node's certificate. Throws if it has none. */
   credentials: () => Promise<Credentials>;
   onOrders?: (tools: OrderTools) => void;
+  /** Answers other nodes that need an image. */
+  transfers?: Pick<ImageTransfers, 'answer'> | undefined;
 }
 
 export interface AgentApi {
@@ -59,8 +62,9 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
     timeoutMs,
     most,
     onRequest: async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
-      if (receiver && request.url?.startsWith(copiesPath))
-        return receiver.answer(request, response, (node) => listener.know(request.socket, `node ${node}`));
+      const { url = '' } = request;
+      const forNodes = url.startsWith(copiesPath) ? receiver : url.startsWith(peerImagesPath) && options.transfers;
+      if (forNodes) return forNodes.answer(request, response, (node) => listener.know(request.socket, `node ${node}`));
       // On demand: fastify takes 2 MiB and 40 ms, and many agents never get a request.
       routes ??= import('./routes.ts').then(({ createRoutes }) => createRoutes(options, tunnels, admit));
       (await routes).routing(request, response);

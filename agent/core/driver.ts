@@ -12,12 +12,16 @@ import type { OldContainer } from '#model/stacks/takeover.ts';
 import type { Clock, Engine, Log, MayUseImage, Unit, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 
-/** The images that people have pushed for this cluster. */
+/** The images that were pushed or built for this cluster. */
 export interface PushStore {
   /** Lists the ids of the pushed images. Throws engine_*. */
   listPushed(): Promise<string[]>;
-  /** Makes an image that the engine has a pushed one. Throws engine_*. */
-  adopt(id: string): Promise<void>;
+  /** Makes an image that the engine has a pushed one with this id. `name`: in the engine; by default the id. Throws engine_*. */
+  adopt(id: string, name?: string): Promise<void>;
+  /** Returns the size of an image in bytes. Throws engine_*. */
+  sizeOf(image: string): Promise<number>;
+  /** Opens the archive that `docker save` writes. Throws engine_*. */
+  save(image: string): Promise<Readable>;
   /** Loads an archive as `docker save` writes it, whose image has the given tag. Throws the error of the archive, and engine_*. */
   load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void>;
 }
@@ -28,6 +32,8 @@ export interface OneShots {
   describe(app: UnitSpec): Promise<{ volumes: UnitSpec['volumes']; command: string[] }>;
   /** Runs a container to its end, or until the signal, and removes it. Resolves with its exit code and the end of its error output. */
   run(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal): Promise<{ code: number; errors: string }>;
+  /** As `run`. After the exit code 0, calls `use` with a temporary name of the image with the container's changes. */
+  build(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal, use: (name: string) => Promise<void>): ReturnType<OneShots['run']>;
   /** Removes the containers of the selected orders. */
   remove(isSelected: (orderId: string) => boolean): Promise<void>;
 }

@@ -1,4 +1,4 @@
-// The images that people have sent to this node.
+// The images that people or other nodes have sent to this node, and those that it has built.
 // Guarantees: each push is in the audit before its first byte is read. The engine is the only record of them, so an image that another
 // program removes is no longer reported. The cleaner knows each of them, and when it was last pushed.
 import type { PushRequest } from '#api/image-protocol.ts';
@@ -17,7 +17,7 @@ export interface PushedImagesOptions {
   clock: Clock;
   log: Log;
   /** Undefined if no enabled driver has images. */
-  store: PushStore | undefined;
+  store: Pick<PushStore, 'adopt' | 'listPushed' | 'load'> | undefined;
   disk: () => Promise<DiskSpace | undefined>;
   /** Writes to the audit, or throws. */
   report: (report: PushReport) => Promise<void>;
@@ -74,8 +74,8 @@ export class PushedImages {
   }
 
   /** Makes an image of the engine a pushed one, and reports it at once. Throws engine_*. */
-  async adopt(id: string): Promise<void> {
-    await this.#options.store?.adopt(id);
+  async adopt(id: string, name?: string): Promise<void> {
+    await this.#options.store?.adopt(id, name);
     await this.keep(id);
   }
 

@@ -129,7 +129,7 @@ export class Agent {
       full,
       executor,
       probes: probes.states(),
-      marks: orders.marks(),
+      ofOrders: { marks: orders.marks(), hasBuilds: orders.hasBuilds() },
       ...reboot,
     });
     const work = localInstancesOf(snapshot);

@@ -3,7 +3,7 @@
 import type { Handlers } from '#loop/executor.ts';
 import type { AskLogin, ClusterLogin, MayUseImage, CaddyAdmin, Engine, ImageStore, Signer } from '#platform/ports.ts';
 import { drainSecondsOf } from '#model/apps/defaults.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { LoginUser } from '#api/protocol.ts';
 import type { DriverName, VolumeOrder } from '#model/core/generated.ts';
 import type { OrderImage } from '#model/volumes/orders.ts';
@@ -11,7 +11,7 @@ import { policyRefusal } from '#plan/grants/node-policy.ts';
 import { caddyServerPath } from '#plan/ingress/node/caddy.ts';
 import type { NodeAction } from '#plan/core/node/snapshot.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';
-import { fullReference } from '#plan/images/reference.ts';
+import { fullReference, isImageId } from '#plan/images/reference.ts';
 import { caddyProcess, managedCaddy } from '#agent/ingress/caddy.ts';
 import type { Keepalived } from '#agent/ingress/keepalived.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
@@ -89,7 +89,12 @@ async function ensureImage(
 ): Promise<string> {
   let used: ClusterLogin = {};
   const askLogin: AskLogin = async (registry) => (used = (await interfaces.askLogin?.({ ...user, registry })) ?? {});
-  const { digest, pulled } = await store.ensure(image, signal, askLogin, mayUse);
+  const ensure = () => store.ensure(image, signal, askLogin, mayUse);
+  const { digest, pulled } = await ensure().catch(async (thrown: unknown) => {
+    const isElsewhere = isImageId(image) && asPhotonError(thrown).code === 'image_missing';
+    if (isElsewhere && (await interfaces.transfers?.fetch(image, signal))) return ensure();
+    throw thrown;
+  });
   if (pulled !== undefined) await cleaner.notePulled(image, pulled, used.login && used.stack);
   await interfaces.policy.admitImage(digest, askLogin);
   return digest;

@@ -2,6 +2,7 @@
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import type { OrderHandlers, OrderTools } from '#agent/volumes/orders/handler.ts';
+import type { ImageTransfers } from '#agent/images/transfers.ts';
 
 /** The interfaces to the outside, and the parts that the agent's API shares with the loop. */
 export interface LoopInterfaces extends AgentInterfaces {
@@ -9,4 +10,5 @@ export interface LoopInterfaces extends AgentInterfaces {
   openHandlers?: (tools: OrderTools) => OrderHandlers;
   /** Absent without a controller, which writes each push to the audit. */
   pushed?: Pick<PushedImages, 'ids' | 'part'>;
+  transfers?: Pick<ImageTransfers, 'fetch'> | undefined;
 }

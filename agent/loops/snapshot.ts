@@ -53,7 +53,7 @@ export interface SnapshotRequest {
   storeOutage: NodeSnapshot['storeOutage'];
   isShuttingDown: boolean;
   dependencies: NonNullable<NodeSnapshot['dependencies']>;
-  marks: NonNullable<NodeSnapshot['marks']>;
+  ofOrders: Required<Pick<NodeSnapshot, 'hasBuilds' | 'marks'>>;
   full: boolean;
   executor: Executor<NodeAction>;
   probes: ReadonlyMap<string, ProbeState>;
@@ -131,7 +131,7 @@ export class SnapshotMaker {
       assignments: reading.desired.assignments,
       broken: new Set(reading.desired.broken),
       leaving: reading.desired.leaving,
-      marks: request.marks,
+      ...request.ofOrders,
       grants: reading.desired.grants ?? [],
       untouched: new Set(reading.desired.untouched),
       engines: machine.engines,

@@ -3,6 +3,7 @@
 //   POST /v1/copies/ORDER                    → 200 PeerState, once the copies are on the disk
 //   GET  /v1/copies/ORDER/VOLUME, upgrade    → 101, then rsync's own protocol
 // Guarantees: each side talks only to the node that its order names, by a certificate of the cluster that is not revoked.
+import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { plainText } from '#api/agent-protocol.ts';
@@ -45,17 +46,22 @@ const answerMs = 10_000;
 const syncMs = 3_600_000;
 const largestAnswer = 65_536;
 
-/** The receiver, as the sender calls it. Its methods throw `api_unreachable`, and `conflict` if the receiver has lost its copy. */
+/** Returns the receiver of a move, as the sender calls it. */
+export function receiverOf(options: PeerOptions, { order_id: id, peer }: VolumeOrder): Peer {
+  if (!peer) throw new PhotonError('invalid_record', `the order ${id} names no peer`);
+  return new Peer(options, peer, copiesPath + id);
+}
+
+/** A path of another node's agent. Its methods throw `api_unreachable`, and `conflict` if the receiver of a move has lost its copy. */
 export class Peer {
   readonly #options: PeerOptions;
-  readonly #orderId: string;
+  readonly #path: string;
   readonly #node: NonNullable<VolumeOrder['peer']>;
 
-  constructor(options: PeerOptions, { order_id: id, peer }: VolumeOrder) {
-    if (!peer) throw new PhotonError('invalid_record', `the order ${id} names no peer`);
+  constructor(options: PeerOptions, node: NonNullable<VolumeOrder['peer']>, path: string) {
     this.#options = options;
-    this.#orderId = id;
-    this.#node = peer;
+    this.#path = path;
+    this.#node = node;
   }
 
   get name(): string {
@@ -79,14 +85,19 @@ export class Peer {
     throw this.#unreachable('it did not start rsync');
   }
 
-  async #request(method: string, below: string, signal: AbortSignal): Promise<OpenResponse> {
+  /** Waits for the head of the response. The caller must destroy it. */
+  async download(signal: AbortSignal, timeoutMs: number): Promise<IncomingMessage> {
+    return (await this.#request('GET', '', signal, timeoutMs)).response;
+  }
+
+  async #request(method: string, below: string, signal: AbortSignal, timeoutMs = answerMs): Promise<OpenResponse> {
     const { api_port: port, ip: host } = this.#node;
     const { bundlePem: ca, certPem: cert, keyPem: key } = await this.#options.credentials();
     const headers = below === '' ? {} : { connection: 'upgrade', upgrade: 'rsync' };
     // The certificate names a node, not a host.
     const tls = { protocol: 'https:', ca, cert, key, minVersion: 'TLSv1.3', checkServerIdentity: () => undefined } as const;
-    const request = { ...tls, host, port, method, path: copiesPath + this.#orderId + below, headers, signal };
-    const open = await openResponse(request, answerMs).catch((error: Error) => Promise.reject(this.#unreachable(error.message)));
+    const request = { ...tls, host, port, method, path: this.#path + below, headers, signal };
+    const open = await openResponse(request, timeoutMs).catch((error: Error) => Promise.reject(this.#unreachable(error.message)));
     const socket = (open.socket ?? open.response.socket).on('error', () => undefined) as TLSSocket;
     const { statusCode: status = 0 } = open.response.on('error', () => undefined);
     const refusal = await whyNotPeer(this.#options, socket, this.name).catch((error: Error) => error.message);

@@ -11,7 +11,7 @@ import { runProgram } from '#platform/system/exec.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 import { type Copies, identityOf, type OpenCopy, unusable } from '#agent/volumes/orders/copies.ts';
 import type { OrderHandler, OrderRun, OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
-import { Peer, type PeerOptions } from './peer.ts';
+import { type Peer, type PeerOptions, receiverOf } from './peer.ts';
 import { type Ended, requireRsync, type Rsync, runInside } from './rsync.ts';
 import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
 
@@ -134,7 +134,7 @@ class Transfer {
   constructor(options: SenderOptions, run: OrderRun) {
     this.#options = options;
     this.#run = run;
-    this.#peer = new Peer(options, run.order);
+    this.#peer = receiverOf(options, run.order);
     this.#isLive = run.order.step === 'copy';
     this.#signal = AbortSignal.any([run.signal, this.#silence.signal]);
   }

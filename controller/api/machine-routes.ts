@@ -33,6 +33,7 @@ import type { SecretsApi } from '#controller/secrets/secrets-api.ts';
 import { denied, type Signing } from '#controller/certificates/sign.ts';
 import { advertised } from '#controller/api/http/tls-listener.ts';
 import { isDone } from '#store/commit.ts';
+import type { ImageSource } from '#plan/images/sources.ts';
 
 const atOnce = 16;
 const maxQueued = 1024;
@@ -49,6 +50,8 @@ export interface MachineOptions extends Omit<MachineCallersOptions, 'known' | 'r
   endpoints: () => readonly string[];
   /** Those of the images that the cluster needs; undefined if that is unknown now. */
   neededImages?: (images: readonly string[]) => string[] | undefined;
+  /** The agents that may send an image to a node; undefined if that is unknown now. */
+  imageSources?: (image: string, receiver: string) => ImageSource[] | undefined;
 }
 
 interface RoutesOptions extends MachineOptions, MachineCallersOptions {
@@ -68,6 +71,8 @@ export class MachineRoutes {
   readonly #asked: FailureLimit;
   /** By node: requests for secrets and addresses, which write nothing. */
   readonly #fetched: FailureLimit;
+  /** By sender and receiver of an image: a receiver makes its sender ask, and must use up no other limit of that node. */
+  readonly #sought: FailureLimit;
   /** By node: each change of its address changes the firewall of all nodes. */
   readonly #moved: FailureLimit;
   readonly #certificates = new PQueue({ concurrency: atOnce });
@@ -80,6 +85,7 @@ export class MachineRoutes {
     this.#options = options;
     this.callers = new MachineCallers(options);
     this.#asked = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
+    this.#sought = new FailureLimit({ clock: options.clock, burst: 100, refillMs: 1000, maxAddresses: 4096 });
     this.#moved = new FailureLimit({ clock: options.clock, burst: 10, refillMs: 60_000, maxAddresses: 4096 });
     this.#fetched = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 200, maxAddresses: 4096 });
   }
@@ -134,6 +140,7 @@ export class MachineRoutes {
     forNodes(paths.volumes, (caller, body) => this.#volumeDeleted(caller, body));
     forNodes(paths.addresses, (caller, body) => this.#addresses(caller, body));
     forNodes(paths.images, (caller, body) => this.#images(caller, body), { bodyLimit: bodies.imagesBytes });
+    forNodes(paths.imageSources, (caller, body) => this.#imageSources(caller, body));
     forSecrets(paths.instanceSecrets, bodies.readInstanceSecretsRequest, (node, asked) => secrets.ofInstance(node, asked));
     forSecrets(paths.backupKeys, bodies.readBackupKeysRequest, (node, asked) => secrets.ofOrder(node, asked));
     forSecrets(paths.login, bodies.readLoginRequest, (node, asked) => secrets.loginOf(node, asked));
@@ -284,6 +291,14 @@ export class MachineRoutes {
     if (this.#asked.fail(nodeId) === 'limited') return limited;
     const needed = this.#options.neededImages?.(images);
     return { status: 200, body: { ...(needed && { needed }) } satisfies ImagesAnswer };
+  }
+
+  #imageSources({ nodeId }: NodeCaller, body: unknown): Answer {
+    const { image, receiver } = bodies.readImageSourcesRequest(body);
+    if (this.#sought.fail(this.#options.known.node(receiver) ? `${nodeId} ${receiver}` : nodeId) === 'limited') return limited;
+    const sources = this.#options.imageSources?.(image, receiver);
+    if (!sources) throw new PhotonError('store_unreachable', 'this controller does not know now which nodes have the image');
+    return { status: 200, body: { sources } };
   }
 
   #refused(caller: NodeCaller, body: unknown): Answer {

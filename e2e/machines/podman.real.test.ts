@@ -279,6 +279,14 @@ test('node add uses Podman without installing Docker, and a call reaches the oth
   await reaches('far', 'http://web:8080/healthz', two);
 });
 
+test('an image that one machine builds keeps its command, and runs on both', async () => {
+  const run = { image: busyboxImage, build: { script: 'head -c 8 /dev/urandom | od -x >/www/built' } };
+  await admin.apply([serviceOf('built', { replicas: 2, placement: { max_per_node: 1 } }, run)], '--wait=300s');
+  const built = await inside('built', 'cat /www/built');
+  assert.notEqual(built, '');
+  assert.equal(await inside('built', 'cat /www/built', two), built);
+});
+
 test('uninstall removes the containers, the bridges and their rules', async () => {
   await two.must('photoncloud-ctl uninstall --yes');
   assert.equal(await two.must('podman ps -aq'), '');

@@ -46,7 +46,11 @@ export function parseImagePath(url: string): { id: string } | PushRequest | unde
   if (!isImageId(id)) return undefined;
   if (search === undefined) return { id };
   const given = new URLSearchParams(search);
-  const [name, sizes] = [given.get('name') ?? '', given.get('sizes') ?? ''];
-  if (name.length > 256 || !imageReference.test(name) || !/^\d{1,15}(,\d{1,15})*$/.test(sizes)) return undefined;
-  return { id, name, sizes: sizes.split(',').map(Number) };
+  const [name, sizes] = [given.get('name') ?? '', parseSizes(given.get('sizes') ?? '')];
+  return sizes && name.length <= 256 && imageReference.test(name) ? { id, name, sizes } : undefined;
+}
+
+/** Parses the sizes of an image's parts; undefined if they are invalid. */
+export function parseSizes(text: string): number[] | undefined {
+  return /^\d{1,15}(,\d{1,15})*$/.test(text) ? text.split(',').map(Number) : undefined;
 }

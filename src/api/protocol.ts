@@ -7,6 +7,7 @@
 //   POST /v1/refusals       RefusalsReport; with a node's certificate → 204
 //   POST /v1/debug          DebugReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/images         ImagesRequest; with a node's certificate → 200 ImagesAnswer
+//   POST /v1/image-sources  ImageSourcesRequest; with a node's certificate → 200 {sources: ImageSource[]}
 //   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/addresses      AddressesRequest; with a node's certificate → 200 {addresses: NodeAddress[]}
@@ -33,6 +34,7 @@ export const paths = {
   refusals: '/v1/refusals',
   debug: '/v1/debug',
   images: '/v1/images',
+  imageSources: '/v1/image-sources',
   volumes: '/v1/volumes',
   pushes: '/v1/pushes',
   addresses: '/v1/addresses',
@@ -139,6 +141,13 @@ export interface ImagesAnswer {
 }
 
 export const mostImages = 100;
+
+/** Asks which agents may send an image to a node. Both the receiver and the sender ask. */
+export interface ImageSourcesRequest {
+  /** Its id. */
+  image: string;
+  receiver: string;
+}
 
 /** A person deletes a volume of the calling node. */
 export interface VolumeReport {

@@ -18,6 +18,7 @@ import {
   type ClusterFacts,
   type DebugReport,
   type ImagesAnswer,
+  type ImageSourcesRequest,
   type ImagesRequest,
   type InstanceSecretsAnswer,
   type InstanceSecretsRequest,
@@ -33,6 +34,7 @@ import {
 } from './protocol.ts';
 import { identityOn, type SpiffeIdentity } from '#pki/spiffe.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
+import type { ImageSource } from '#plan/images/sources.ts';
 
 /** The node's own credentials, in PEM. */
 export interface Credentials {
@@ -125,6 +127,11 @@ export function reportPush(options: SignerOptions, report: PushReport): Promise<
 /** Returns the addresses of other nodes. */
 export function askAddresses(options: SignerOptions, request: AddressesRequest): Promise<NodeAddress[]> {
   return ask(options, paths.addresses, request, (api, answer) => fieldsOf(api, answer)['addresses'] as NodeAddress[]);
+}
+
+/** Returns the agents that may send an image to a node. */
+export function askImageSources(options: SignerOptions, request: ImageSourcesRequest): Promise<ImageSource[]> {
+  return ask(options, paths.imageSources, request, (api, answer) => fieldsOf(api, answer)['sources'] as ImageSource[]);
 }
 
 /** Asks for a registry login. Never rejects: a public image needs no controller. */

@@ -19,6 +19,7 @@ const page = readFileSync(join(import.meta.dirname, '../../../docs/settings.md')
 const requests = {
   AUTH: '/auth',
   BUILD: '/build',
+  COMMIT: '/commit',
   CONTAINERS: '/containers/a1',
   EVENTS: '/events',
   EXEC: '/exec/a1/start',

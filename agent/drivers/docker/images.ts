@@ -24,6 +24,9 @@ const silenceMs = 120_000;
 /** Untagged images have this in place of a name. */
 const nameless = '<none>';
 
+/** How the names begin that agents give to images. */
+export const ownRepositories = 'localhost/photoncloud-';
+
 interface Found {
   digest: string;
   /** Its id, if it was pulled now. */
@@ -131,8 +134,10 @@ export class DockerImages implements ImageStore, PushStore {
       const images = await unary.listImages({ all: true });
       // Listed last, so that a new container is not missed.
       const containers = await unary.listContainers({ all: true });
-      const parents = new Set(images.map(({ ParentId: parent }) => parent));
-      const used = new Set(containers.map(({ ImageID: id }) => id));
+      // The agent would forget an image that it has built on, and with it which stacks may run that.
+      const built = images.filter(({ RepoTags: tags }) => tags?.some((tag) => tag.startsWith(ownRepositories)));
+      const parents = new Set(images.flatMap((image) => (built.includes(image) ? [] : image.ParentId)));
+      const used = new Set([...containers.map(({ ImageID: id }) => id), ...built.map(({ ParentId: parent }) => parent)]);
       const foreign = new Set(containers.filter(({ Labels }) => Labels[labelNames.cluster] !== clusterId).map(({ ImageID: id }) => id));
       return images.map(({ Id: id, RepoDigests: digests, RepoTags: tags, Size: sizeBytes }) => ({
         id,
@@ -153,7 +158,7 @@ export class DockerImages implements ImageStore, PushStore {
   }
 
   #pushRepository(): string {
-    return `localhost/photoncloud-pushed/${this.#options.clusterId}`;
+    return `${ownRepositories}pushed/${this.#options.clusterId}`;
   }
 
   #pushedIds(tags: readonly string[] | null | undefined): string[] {
@@ -170,12 +175,21 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
-  async adopt(id: string): Promise<void> {
+  async adopt(id: string, name = id): Promise<void> {
     const { name: repo, tag } = referenceOf(this.#tagOf(id));
     await this.#options.work
-      .getImage(id)
+      .getImage(name)
       .tag({ repo, tag })
       .catch(failedTo(`tag image ${id}`));
+  }
+
+  async sizeOf(image: string): Promise<number> {
+    return (await this.#inspect(image))?.Size ?? 0;
+  }
+
+  async save(image: string): Promise<Readable> {
+    const saving = this.#options.stream.getImage(await this.localName(image)).get();
+    return (await saving.catch(failedTo(`save image ${image}`))) as Readable;
   }
 
   async load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void> {

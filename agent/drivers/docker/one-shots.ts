@@ -1,4 +1,4 @@
-// Containers that run once: dumps, loads and hooks of an order, and commands beside an app.
+// Containers that run once: dumps, loads and hooks of an order, builds, and commands beside an app.
 // Guarantees: each passes the checks of an app's container. Docker keeps none of its output. It is removed with its unnamed volumes.
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
@@ -10,9 +10,9 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { BesideResult } from '#plan/core/unit.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { imageVolumesOf, labelNames, orderOf } from './container-spec.ts';
-import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
+import { engineError, failedTo, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { connectedRun } from './exec.ts';
-import type { DockerImages } from './images.ts';
+import { type DockerImages, ownRepositories } from './images.ts';
 
 export interface OneShotOptions {
   clusterId: string;
@@ -38,7 +38,7 @@ async function changedIn(container: Docker.Container): Promise<string[]> {
 export class DockerOneShots implements OneShots {
   readonly #options: OneShotOptions;
   #starting = 0;
-  /** The `order` of each container of `runBeside`. */
+  /** The `order` of each container of `runBeside` and `build`. */
   readonly #beside = new Set<string | undefined>();
 
   constructor(options: OneShotOptions) {
@@ -75,6 +75,33 @@ export class DockerOneShots implements OneShots {
       return { exitCode: code, output: errors.trim() || printed.toString(), changed };
     } finally {
       this.#beside.delete(spec.order);
+    }
+  }
+
+  async build(
+    spec: UnitSpec,
+    streams: OneShotStreams,
+    signal: AbortSignal,
+    use: (name: string) => Promise<void>,
+  ): ReturnType<OneShots['run']> {
+    const { clusterId, images } = this.#options;
+    const [repo, tag] = [`${ownRepositories}building/${clusterId}`, spec.labels.instance];
+    const name = `${repo}:${tag}`;
+    this.#beside.add(spec.order);
+    try {
+      await images.remove([name]);
+      return await this.run(spec, streams, signal, async (container) => {
+        const [{ Config: own }, base] = await Promise.all([container.inspect(), images.configOf(spec.image ?? '')]);
+        // The engine takes each setting that is absent here from the container, and adds its labels.
+        const labels = { ...Object.fromEntries(Object.keys(own.Labels).map((label) => [label, ''])), ...base.Labels };
+        const settings = { ...base, Entrypoint: base.Entrypoint ?? [], Labels: labels };
+        const request = { _query: { container: container.id, repo, tag }, _body: settings, abortSignal: signal };
+        await container.commit(request).catch(failedTo(`create the image of ${spec.labels.service}`));
+        await use(name);
+      });
+    } finally {
+      this.#beside.delete(spec.order);
+      await images.remove([name]);
     }
   }
 

@@ -4,6 +4,7 @@ import type { Grant, VolumeOrder } from '#model/core/generated.ts';
 import type { OrderImage, OrderStatus } from '#model/volumes/orders.ts';
 import type { Unit } from '#platform/ports.ts';
 import type { Marks } from './marks.ts';
+import type { buildNetworkOf } from '#plan/network/firewall/build-network.ts';
 
 /** What a handler reports. */
 export type Progress = Omit<OrderStatus, 'state' | 'step'>;
@@ -41,6 +42,8 @@ export interface OrderTools {
   usersOf: (source: string) => string[] | undefined;
   /** The running container of an order's app. */
   unitOf: (app: OrderApp) => Unit | undefined;
+  /** The bridge for builds, as the last pass has seen it. */
+  buildNetwork: () => ReturnType<typeof buildNetworkOf>;
   /** Pulls an image that the order names, with the cluster's login, and checks it against the node's policy. */
   pullImage: (run: OrderRun, image: OrderImage) => Promise<void>;
 }

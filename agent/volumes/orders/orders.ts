@@ -21,6 +21,7 @@ import { requireCopies } from '#agent/volumes/copy-ids.ts';
 import type { OrderHandlers, OrderTools, Progress } from './handler.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { succeeds } from '#platform/promises.ts';
+import { buildNetworkOf } from '#plan/network/firewall/build-network.ts';
 
 export interface OrdersOptions extends OwnReportOptions, Pick<OrderTools, 'marks' | 'pullImage'> {
   clock: Clock;
@@ -65,6 +66,7 @@ export class Orders implements Part {
     const tools: OrderTools = {
       marks,
       pullImage,
+      buildNetwork: () => this.#pass && buildNetworkOf(this.#pass.snapshot),
       orderOf: (id) => this.#orders.get(id),
       ordersOf: (owner) => [...this.#orders.values()].filter((order) => order.owner === owner),
       grantOf: (service) => {
@@ -90,6 +92,12 @@ export class Orders implements Part {
     const sources = due.flatMap(({ record }) => record.volumes.map(({ source }) => source));
     const coming: MarkViews = new Map(sources.map((source) => [markName(source), { source, state: 'outdated' }]));
     return new Map([...coming, ...this.#options.marks.view()]);
+  }
+
+  /** Checks whether a build is ordered, or its container may still run. */
+  hasBuilds(): boolean {
+    const orders = [...this.#read().valid.map(({ record }) => record), ...[...this.#work.values()].map(({ order }) => order)];
+    return orders.some(({ task }) => task === 'build');
   }
 
   follow(pass: PassResult): void {

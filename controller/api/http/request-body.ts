@@ -10,6 +10,7 @@ import {
   type DebugReport,
   type DigestsRequest,
   mostTags,
+  type ImageSourcesRequest,
   type InstanceSecretsRequest,
   type JoinRequest,
   type LoginRequest,
@@ -89,6 +90,10 @@ const pushFields: Record<keyof PushReport, Check> = { user: text(256), image: te
 
 export function readPushReport(body: unknown): PushReport {
   return check(body, pushFields);
+}
+
+export function readImageSourcesRequest(body: unknown): ImageSourcesRequest {
+  return check(body, { image: pushFields.image, receiver: text(63) });
 }
 
 export function readAddressesRequest(body: unknown): AddressesRequest {

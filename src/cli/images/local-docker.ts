@@ -1,16 +1,12 @@
 // Builds and reads images with this machine's `docker` program, so that its contexts, logins and builders apply.
 // The caller must: call `close`, which deletes the temporary files.
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
-import { createHash } from 'node:crypto';
-import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Transform } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { pipeline } from 'node:stream/promises';
-import { createGunzip, createZstdDecompress } from 'node:zlib';
-import type { ImageContent, LocalImage } from '#api/image-protocol.ts';
+import type { LocalImage } from '#api/image-protocol.ts';
+import { readSavedImage, type SavedImage } from '#api/saved-image.ts';
 import type { ImageBuild } from '#compose/build.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { imageReference } from '#model/apps/startable.ts';
@@ -19,19 +15,13 @@ import { isImageId } from '#plan/images/reference.ts';
 import type { Environment } from '#cli/core/options.ts';
 
 const dockerProgram = 'docker';
-const decompressors = new Map<string, () => Transform>([
-  ['1f8b08', createGunzip],
-  ['28b52f', createZstdDecompress],
-]);
-/** Each becomes one message. */
-const chunkBytes = 256 * 1024;
 
 export class LocalDocker {
   readonly #env: Environment;
   readonly #signal: AbortSignal;
   readonly #directories: string[] = [];
   /** By the engine's id. */
-  readonly #saved = new Map<string, Promise<ImageContent & { id: string }>>();
+  readonly #saved = new Map<string, Promise<SavedImage>>();
 
   constructor(env: Environment, signal: AbortSignal) {
     this.#env = env;
@@ -60,7 +50,7 @@ export class LocalDocker {
       hasOtherIds && isImageId(name) ? "With containerd's image store, Docker has other ids: push the image by its name" : undefined;
     const text = await this.#output(`find the image ${name}`, this.#start(dockerProgram, ['image', 'inspect', name]), next);
     const [{ Architecture: arch, Id: own }] = JSON.parse(text) as [{ Id: string; Architecture?: string }];
-    const open = (): Promise<ImageContent & { id: string }> => {
+    const open = (): Promise<SavedImage> => {
       const saved = this.#saved.get(own) ?? this.#save(own, name);
       this.#saved.set(own, saved);
       return saved;
@@ -73,25 +63,14 @@ export class LocalDocker {
     for (const directory of this.#directories) await rm(directory, { recursive: true, force: true });
   }
 
-  async #save(id: string, name: string): Promise<ImageContent & { id: string }> {
+  async #save(id: string, name: string): Promise<SavedImage> {
     const directory = await mkdtemp(join(this.#env['TMPDIR'] ?? tmpdir(), 'photoncloud-image-'));
     this.#directories.push(directory);
     const archive = join(directory, 'archive');
     await this.#output(`read the image ${name}`, this.#start(dockerProgram, ['save', '--output', archive, id]));
     await this.#output(`unpack the image ${name}`, this.#start('tar', ['-xf', archive, '-C', directory]));
     await rm(archive);
-    const manifest = await readFile(join(directory, 'manifest.json'), 'utf8');
-    const [{ Config: config, Layers: layers }] = JSON.parse(manifest) as [{ Config: string; Layers: string[] | null }];
-    const paths = [join(directory, config)];
-    for (const layer of layers ?? []) paths.push(await uncompressed(join(directory, layer)));
-    const hash = createHash('sha256').update(await readFile(join(directory, config)));
-    return {
-      id: `sha256:${hash.digest('hex')}`,
-      sizes: await Promise.all(paths.map(async (path) => (await stat(path)).size)),
-      read: async function* () {
-        for (const path of paths) yield* createReadStream(path, { highWaterMark: chunkBytes });
-      },
-    };
+    return readSavedImage(directory);
   }
 
   #start(program: string, args: readonly string[], input = ''): ChildProcessWithoutNullStreams {
@@ -118,14 +97,6 @@ export class LocalDocker {
     if (code === 0) return output.toString('utf8');
     throw new PhotonError('process_failed', `could not ${task} on this machine: ${problem.toString('utf8').trim()}`, { next });
   }
-}
-
-/** Returns the path of a layer's plain archive. Docker saves compressed layers if it keeps them in containerd. */
-async function uncompressed(path: string): Promise<string> {
-  const decompress = decompressors.get((await buffer(createReadStream(path, { end: 2 }))).toString('hex'));
-  if (!decompress) return path;
-  await pipeline(createReadStream(path), decompress(), createWriteStream(`${path}.plain`));
-  return `${path}.plain`;
 }
 
 /** Closes it after `use`. */

@@ -27,6 +27,7 @@ export function checkUpdate(service: Service, refuse: Refuse): void {
   if (!update) return;
   if (update.follow && !/^(?!sha256:)[^@]+$/.test(service.run?.image ?? ''))
     refuse('$.update.follow', update.follow, 'follow', 'needs a tag in run.image, without a digest; leave it out');
+  if (update.follow && service.run?.build) refuse('$.update.follow', update.follow, 'follow', 'does not work with run.build; leave it out');
   const obstacle = update.canary ? canaryObstacle(service) : undefined;
   if (obstacle) refuse('$.update.canary', update.canary, 'rollout', `needs instances beside the old ones, but ${obstacle}; leave it out`);
   const { order, max_surge, max_unavailable, min_ready_s, deadline_s } = updateSettingsOf(service);

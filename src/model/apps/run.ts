@@ -125,6 +125,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     driver: driverOfRun(run),
     ...(run.image !== undefined && { image: run.image }),
     ...(run.pinned_image !== undefined && { pinned_image: run.pinned_image }),
+    ...(run.build && { build: { script: run.build.script } }),
     ...(run.command !== undefined && { command: run.command }),
     ...(run.digest !== undefined && { digest: run.digest }),
     ...(run.unit !== undefined && { unit: run.unit }),

@@ -27,6 +27,7 @@ export const plainOptions = [
 export const driverFields = [
   'image',
   'pinned_image',
+  'build',
   'volumes',
   'restart_policy',
   'post_start',

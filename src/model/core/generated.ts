@@ -940,6 +940,15 @@ export interface Run {
    */
   pinned_image?: string;
   /**
+   * Runs `image` with additions, which a node builds once. Not for a service with host access.
+   */
+  build?: {
+    /**
+     * Commands for `/bin/sh -e`, which run as root in a confined container of `image`. The files that they change become part of the image.
+     */
+    script: string;
+  };
+  /**
    * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments; for driver wasi, the path of the module on the node.
    *
    * @minItems 1
@@ -4426,7 +4435,7 @@ export interface Node {
    */
   trusted_cas?: string[];
   /**
-   * Ids of the images that people have pushed to this node, as its agent reports. A service whose `run.image` is an id runs only on nodes that list it.
+   * Ids of the pushed and built images that this node has, as its agent reports. A service whose `run.image` is an id runs only on nodes that list it, or that can get it from one.
    *
    * @maxItems 256
    *
@@ -4663,6 +4672,14 @@ export interface OrderStatus {
    * After a failed verification: its cause is not the backup, but a lock or a full disk, for example.
    */
   inconclusive?: boolean;
+  /**
+   * During a build: its step, or the last line that its script has printed.
+   */
+  output?: string;
+  /**
+   * After a build: the id of the image.
+   */
+  image?: string;
 }
 /**
  * The snapshot that the agent has saved, verified or restored.
@@ -4933,6 +4950,15 @@ export interface Run1 {
    * `stack deploy` and `stack pull` write it: `image`, with `@` and the digest that runs. Ignored if it names another image. `rollout restart` removes it.
    */
   pinned_image?: string;
+  /**
+   * Runs `image` with additions, which a node builds once. Not for a service with host access.
+   */
+  build?: {
+    /**
+     * Commands for `/bin/sh -e`, which run as root in a confined container of `image`. The files that they change become part of the image.
+     */
+    script: string;
+  };
   /**
    * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments; for driver wasi, the path of the module on the node.
    *
@@ -5771,6 +5797,14 @@ export interface ServiceRevision {
    * Repository digest that all instances of the revision run: the registry's answer to the controller.
    */
   image_digest?: string;
+  /**
+   * With `run.build`: the id of the image that instances run in place of `image_digest`. If no node has it, it is built again, and the id changes.
+   */
+  built_image?: string;
+  /**
+   * A node id: DNS labels joined by dots, 63 characters at most.
+   */
+  built_on?: string;
   /**
    * Architectures of the image for Linux, as its registry lists them; absent if they are unknown. Instances start only on nodes that run one of them.
    *
@@ -6692,7 +6726,7 @@ export interface TlsReport {
   }[];
 }
 /**
- * Work on volumes that the controller gives to an agent: key `orders/{node_id}/{order_id}`. Only the controller writes it, and no other node reads it. An agent that restarts continues the step.
+ * Work on volumes or images that the controller gives to an agent: key `orders/{node_id}/{order_id}`. Only the controller writes it, and no other node reads it. An agent that restarts continues the step.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "VolumeOrder".
@@ -6711,7 +6745,17 @@ export interface VolumeOrder {
    * What the agent does.
    */
   task:
-    'send' | 'receive' | 'outdate' | 'revert' | 'clone' | 'backup' | 'verify' | 'restore' | 'take_over' | 'hand_back';
+    | 'send'
+    | 'receive'
+    | 'outdate'
+    | 'revert'
+    | 'clone'
+    | 'backup'
+    | 'verify'
+    | 'restore'
+    | 'take_over'
+    | 'hand_back'
+    | 'build';
   step?: OrderStep;
   /**
    * The volumes, each once.
@@ -6790,7 +6834,7 @@ export interface VolumeOrder {
   marked_by?: string;
   repository?: BackupRepository;
   /**
-   * For `backup`, `verify` and `restore`: the app of the slot, as in its assignment. Dumps, loads and hooks run in containers like its own.
+   * For `backup`, `verify` and `restore`: the app of the slot, as in its assignment. Dumps, loads and hooks run in containers like its own. For `build`: its image, script and sandbox.
    */
   app?: {
     service: DnsLabel;
@@ -6888,6 +6932,14 @@ export interface OrderStatus1 {
    * After a failed verification: its cause is not the backup, but a lock or a full disk, for example.
    */
   inconclusive?: boolean;
+  /**
+   * During a build: its step, or the last line that its script has printed.
+   */
+  output?: string;
+  /**
+   * After a build: the id of the image.
+   */
+  image?: string;
 }
 /**
  * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. `photoncloud-ctl volume move` brings the data to another node.

@@ -22,6 +22,23 @@ export const imageReasons = {
     ({ problem }) => problem,
     'see the logins: photoncloud-ctl registry list',
   ),
+  // Builds.
+  image_building: row(
+    { node: 'text?', output: 'text?' },
+    ({ node = 'a node', output }) => `${node} builds its image${output === undefined ? '' : `: ${output}`}`,
+    'nothing: its instances start when the image is built',
+    'notice',
+  ),
+  build_failed: row(
+    { node: 'text', problem: 'text' },
+    ({ node, problem }) => `${node} could not build its image: ${problem}`,
+    'correct run.build, or fix the cause: the node tries again within five minutes',
+  ),
+  build_refused: row(
+    { service: 'text', access: 'text' },
+    ({ access, service }) => `${service} has run.build and needs host access (${access}), but no grant covers an image that a node builds`,
+    'build the image yourself, name it in run.image, and remove run.build',
+  ),
   // Following a tag.
   /** `version`: of the cluster's login that was tried. */
   update_skipped: row(

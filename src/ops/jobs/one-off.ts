@@ -29,6 +29,7 @@ import { whyForbidden } from '#plan/access/authorize.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import { mirroredEntries } from '#ops/store/mirrored-records.ts';
 import { latestRunOf } from './find-run.ts';
+import { imageToRun } from '#plan/images/reference.ts';
 
 /** A warning says what the run waits for, or what could not be deleted. */
 export type OneOffEvent = LogEvent | WarningEvent;
@@ -132,7 +133,7 @@ async function planRecords(context: OpContext, service: Service, input: OneOff):
 async function digestOf(context: OpContext, service: Service): Promise<string | undefined> {
   const revisions = await readRecords(context, 'revision', [service.name]);
   const requested = requestedRevision(service, revisions);
-  return revisions.find(({ revision }) => revision === requested)?.image_digest;
+  return imageToRun(revisions.find(({ revision }) => revision === requested));
 }
 
 async function* followRun(context: AgentsContext, created: JobRun): AsyncGenerator<OneOffEvent, JobRun | undefined> {

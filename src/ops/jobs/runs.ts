@@ -12,7 +12,7 @@ import { parseWholeIds } from '#ops/store/kinds.ts';
 import { documentOf, readEntries, readOne } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
-import { grantKeys, loginPrefix, missingGrant, missingLogin, startChecker } from '#ops/apps/wait/early-ends.ts';
+import { failedBuild, grantKeys, loginPrefix, missingGrant, missingLogin, startChecker } from '#ops/apps/wait/early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { replaced } from '#plan/apps/rollouts/progress.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
@@ -129,6 +129,8 @@ export function runRows(
       const hasNotBegun = run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
       const login = hasNotBegun && missingLogin(clusterId, mirror, service);
       if (login) return login;
+      const build = run?.record.state === 'pending' && run.record.desired !== 'stopped' && failedBuild(clusterId, mirror, service);
+      if (build) return build;
       const tasks = mirroredEntries(clusterId, mirror, 'instance', service).map(({ record }) => record);
       const unstarted = checkStarts(tasks, ({ job }) => revision !== undefined && job?.run_id === id);
       if (unstarted) return unstarted;

@@ -33,3 +33,16 @@ test('services without replicas count once, and upstreams count for each instanc
   const calling = { ...large('shop-a', 10_000), run: { image: 'app:1' }, upstreams };
   await assert.rejects(ops.applyDocuments(context, sourcesOf(calling)), /service shop-a .* 10000 instances .* 32 MiB/);
 });
+
+test('apply refuses run.build with host access or with update.follow', async () => {
+  const context = opContext();
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'test', created_at: '2026-12-01T00:00:00Z' });
+  const built = { ...large('shop-a', 1), run: { image: 'app:1', build: { script: 'true' } } };
+  const privileged = { ...built, run: { ...built.run, privileged: true } };
+  await assert.rejects(ops.applyDocuments(context, sourcesOf(privileged)), { code: 'invalid_argument', message: /needs host access/ });
+  await assert.rejects(
+    ops.applyDocuments(context, sourcesOf({ ...built, update: { follow: { schedule: '@daily' } } })),
+    /does not work with run\.build/,
+  );
+  assert.deepEqual((await context.store.list(prefixOf('demo', 'service'))).kvs, []);
+});

@@ -11,6 +11,8 @@ import { refuseScaledServer } from './database-guards.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { changeBeyondQuota } from '#plan/placement/quotas.ts';
 import { changeBeyondSize } from '#plan/placement/spec-size-limits.ts';
+import { buildRefusal } from '#plan/apps/rollouts/builds.ts';
+import { nothingReserved } from '#plan/grants/reserved.ts';
 
 /** In one request to the API. Its checks compare records with each other. */
 const mostRecords = 5000;
@@ -43,6 +45,11 @@ export async function checkClaims({ stackView }: OpContext, planned: readonly Pl
 export async function checkServers(context: OpContext, planned: readonly Planned[]): Promise<void> {
   for (const { before, kind, record } of planned)
     if (kind === 'service') await refuseScaledServer(context, before as Service | undefined, record as Service);
+}
+
+/** Throws `invalid_argument` if a changed service has `run.build` and host access. */
+export function checkBuilds(planned: readonly Planned[]): void {
+  for (const { kind, record } of changedOf(planned)) if (kind === 'service') refuse(buildRefusal(record as Service, nothingReserved));
 }
 
 /**

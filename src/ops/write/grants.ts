@@ -8,7 +8,7 @@ import type { AnyRecord } from '#model/core/kinds.ts';
 import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import { describeProblem } from '#model/core/problem.ts';
-import { checkClaims, checkQuotas, checkServers } from './admission.ts';
+import { checkBuilds, checkClaims, checkQuotas, checkServers } from './admission.ts';
 import { changeOf, commitActs } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
@@ -70,6 +70,7 @@ export type GrantOptions = Consent & { isUndo?: boolean; deleted?: readonly stri
  * subjects does not cover its service.
  */
 export async function planGrants(context: OpContext, subjects: readonly Subject[], options: GrantOptions): Promise<GrantPlan> {
+  checkBuilds(subjects);
   await checkServers(context, subjects);
   await checkQuotas(context, subjects, options.deleted);
   const records = new GrantRecords(context, subjects, options.laterRevisions);

@@ -23,7 +23,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.device_cgroup_rules run.volumes.relabel run.post_start.privileged run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
-      run.command run.digest run.pinned_image run.args run.env run.unset_env run.volumes.target run.volumes.local run.stop_signal
+      run.command run.digest run.pinned_image run.build.script run.args run.env run.unset_env run.volumes.target run.volumes.local run.stop_signal
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.restart_policy
       run.volumes.pool run.volumes.size_bytes
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid

@@ -16,6 +16,7 @@ import { holdOn } from '#plan/volumes/holds.ts';
 import { orderAppOf, type OrderApp } from './dumps.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { coverageOf, type EffectiveBackup, type SettingsTables } from './settings.ts';
+import { imageToRun } from '#plan/images/reference.ts';
 
 export interface Subject {
   service: Service;
@@ -122,9 +123,9 @@ function withoutInstance(context: PlanContext, { service, settings, volume }: Su
   const known = revisions.get(name)?.get(statuses.get(name)?.record.revision ?? '')?.record;
   const isDesired = !service.stopped && !isGlobal(service) && slot < replicasOf(service);
   if (!known || (isDesired && task === 'backup')) return { problem: 'it has no instance yet', isPassing: true };
-  const { image_digest: imageDigest, revision, spec } = known;
+  const [{ revision, spec }, imageDigest] = [known, imageToRun(known)];
   const wait = startWait(context, { service, revision, spec, imageDigest });
-  if (wait) return { problem: wait.message };
+  if (wait) return { problem: wait.message, ...(wait.reason === 'image_building' && { isPassing: true }) };
   const app = orderAppOf({
     service: name,
     slot,

@@ -28,7 +28,8 @@ type Rules = { readonly [R in Exclude<keyof NodePolicy, PolicySwitch>]-?: Rule<R
 const lowestOpenPort = 1024;
 const pathKinds = ['read', 'write', 'device'];
 
-const pushed = ({ image = '' }: Run): string | undefined => (isImageId(image) ? 'a pushed image' : undefined);
+const pushed = ({ build, image = '' }: Run): string | undefined =>
+  build ? 'a built image' : isImageId(image) ? 'a pushed image' : undefined;
 
 /** Returns the rule of a policy that forbids pushed images, which have neither a registry nor a signature. */
 export function ruleAgainstPushes(policy: NodePolicy): 'registries' | 'signed_by' | undefined {

@@ -12,7 +12,10 @@ export function neededImages({ assignments, invalid, revisions, services }: Clus
   const needed = new Set<string>();
   const add = (image: string | undefined): void => void (image !== undefined && needed.add(fullReference(image)));
   for (const { record } of services.values()) add(record.run?.image);
-  for (const { record } of [...revisions.values()].flatMap((kept) => [...kept.values()])) add(record.image_digest ?? record.spec.run.image);
+  for (const { record } of [...revisions.values()].flatMap((kept) => [...kept.values()])) {
+    add(record.image_digest ?? record.spec.run.image);
+    add(record.built_image);
+  }
   for (const { record } of [...assignments.values()].flatMap((all) => [...all.values()])) add(record.image_digest ?? record.run?.image);
   return needed;
 }

@@ -37,9 +37,13 @@ export function pushProblem({ arriving, disk, present, sizes }: PushFacts): Phot
   }
   if (present + arriving.length >= mostPushedImages)
     return new PhotonError('conflict', `this node has ${mostPushedImages} pushed images. Wait until it has removed unused ones`);
-  // The engine keeps the archive until it has unpacked the layers.
-  const needed = 2 * (bytes + sumOf(arriving)) + keptFree;
-  if (!disk || needed <= disk.free_bytes) return undefined;
+  return disk && roomProblem(bytes + sumOf(arriving), disk);
+}
+
+/** Returns a `conflict` if a disk has no room to unpack an image: the archive stays until its layers are unpacked. */
+export function roomProblem(bytes: number, disk: Pick<DiskSpace, 'free_bytes' | 'path'>): PhotonError | undefined {
+  const needed = 2 * bytes + keptFree;
+  if (needed <= disk.free_bytes) return undefined;
   const free = `${disk.path} has ${bytesText(disk.free_bytes)} free`;
-  return new PhotonError('conflict', `the image needs ${bytesText(needed)} while it is loaded, and ${free}. Free space there`);
+  return new PhotonError('conflict', `the image needs ${bytesText(needed)} while it is unpacked, and ${free}. Free space there`);
 }

@@ -1,5 +1,5 @@
 // Reads image references. Pure.
-import type { Run } from '#model/core/generated.ts';
+import type { Run, ServiceRevision } from '#model/core/generated.ts';
 
 /** Host of Docker Hub in image references. Images without a registry come from there. */
 export const hubHost = 'docker.io';
@@ -52,6 +52,11 @@ export function isTagged(image: string): boolean {
 export function pinnedDigestOf({ image, pinned_image: pin = '' }: Pick<Run, 'image' | 'pinned_image'>): string | undefined {
   const [tag = '', digest] = pin.split('@');
   return tag === image && isTagged(tag) ? `${referenceOf(tag).name}@${digest}` : undefined;
+}
+
+/** Returns the `image_digest` of a revision's assignments and orders; undefined if each node chooses the image for the tag. */
+export function imageToRun(revision: Pick<ServiceRevision, 'built_image' | 'image_digest'> | undefined): string | undefined {
+  return revision?.built_image ?? revision?.image_digest;
 }
 
 /** Returns the canonical reference of an image: with registry, full path, and either digest or tag. An image id stays as it is. */

@@ -83,3 +83,8 @@ test("a given variable replaces the one in the service's secret", () => {
   assert.deepEqual([job.run?.env, job.run?.secrets], [{ B: '2' }, [{ ...use, variables: { C: '2'.repeat(16) } }]]);
   assert.ok(validateRecord('service', job, { unknownFields: 'refuse' }).ok);
 });
+
+test('the job of a service with run.build runs the built image, and builds one only if there is none', () => {
+  const [id, service] = [`sha256:${'1'.repeat(64)}`, { ...web, run: { image: 'web:1', build: { script: 'true' } } }];
+  assert.deepEqual([jobOf({}, service, id).run, jobOf({}, service).run], [{ image: id }, service.run]);
+});

@@ -3,6 +3,7 @@
 import type { MTLSPolicy, Run, SecretUse, Service } from '#model/core/generated.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { serviceOnly } from '#model/jobs/rules.ts';
+import { isImageId } from '#plan/images/reference.ts';
 
 /** What differs from the service. */
 export interface OneOff {
@@ -53,7 +54,7 @@ function without<T extends object>(record: T, fields: readonly string[]): Partia
 export function oneOffJob(service: Service & { run: Run }, request: OneOff, image: string | undefined): Service {
   const { attach, env, id, noDeps, user, workdir } = request;
   const inherited = without(service, [...notInherited, ...(noDeps ? ['after', 'after_started'] : [])]);
-  const run = without(service.run, notInheritedOfRun);
+  const run = without(service.run, [...notInheritedOfRun, ...(isImageId(image ?? '') ? ['build'] : [])]);
   const start = service.name.slice(0, Math.max(longestStart, service.stack?.length ?? 0)).replace(/-+$/, '');
   return {
     ...inherited,

@@ -8,7 +8,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { replace } from '#plan/core/cluster/context.ts';
 import { isUnfit } from '#plan/nodes/unfit.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
-import { placementRequestOf } from '#plan/placement/request.ts';
+import { type PlacementRequest, placementRequestOf } from '#plan/placement/request.ts';
 import { type Placement, Placer } from '#plan/placement/placer.ts';
 import { type Home, joinedHomeOf } from '#plan/placement/joins.ts';
 import { holdOn, serviceStoppedBy } from '#plan/volumes/holds.ts';
@@ -22,6 +22,9 @@ import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
 import { sameJson } from '#model/core/json.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
 import { type JobPass, type Step, type Task, waitFor, wake } from './run-transaction.ts';
+import { isBuildFailure } from '#plan/apps/rollouts/builds.ts';
+import { imageToRun } from '#plan/images/reference.ts';
+import { sendersFor } from '#plan/images/sources.ts';
 
 /** Starts due tasks as long as there is room. */
 export function startTasks(step: Step): void {
@@ -35,6 +38,7 @@ export function startTasks(step: Step): void {
   const from = specOfRun(step);
   // A deployer can write the revision of a run too.
   const wait = step.pass.ungranted ?? (from && startWait(context, from)) ?? dependencyWait(context, service) ?? stopWait(step);
+  if (wait && isBuildFailure(wait.reason)) step.pass.report.blocked.push(wait);
   if (wait) step.waits.push(wait);
   else if (from) due.every((task) => startTask(step, task, from));
   else if (context.snapshot.tables.invalid.has(context.key('revision', service.name, revision)))
@@ -142,10 +146,12 @@ function place(
   });
   const placer = placers.get(revision) ?? new Placer(context.fleet(), request);
   placers.set(revision, placer);
-  if (!home || !('node' in home)) return placer.place(request);
-  const placed = placer.place({ ...request, boundTo: home.node, isTied: !home.isOptional });
+  const senders = sendersFor(context.snapshot.tables, service.name, spec.run.image);
+  const find = (one: PlacementRequest): Placement => placer.place(placer.withSenders(one, senders));
+  if (!home || !('node' in home)) return find(request);
+  const placed = find({ ...request, boundTo: home.node, isTied: !home.isOptional });
   if (!home.isOptional) return placed;
-  return placed.ok && !isUnfit(placed.use.node) ? placed : placer.place(request);
+  return placed.ok && !isUnfit(placed.use.node) ? placed : find(request);
 }
 
 // ---------------------------------------------------------------- spec
@@ -157,7 +163,7 @@ function specOfRun({ pass, run }: Step): InstanceSpec | undefined {
   const recorded = context.snapshot.tables.revisions.get(service.name)?.get(revision)?.record;
   const spec = recorded?.spec ?? (revisionOfStored(service) === revision ? revisionSpecOf(service) : undefined);
   const image = imageOfRevision(context, service, revision, parts.instances);
-  return spec && { service, revision, spec, imageDigest: image?.image_digest };
+  return spec && { service, revision, spec, imageDigest: imageToRun(image) };
 }
 
 function specNow(service: Service): InstanceSpec | undefined {

@@ -27,6 +27,7 @@ import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from
 import { machineStateOf } from './recover.ts';
 import { backupOf, groupOfRestore, mayStartEmpty, restoredNameOf, type Restore, type RestorePart } from './restore-request.ts';
 import { nextRevisionOf, reserve } from './target.ts';
+import { imageToRun } from '#plan/images/reference.ts';
 
 /** How long the users may take to stop. */
 const restoreStopLimitMs = 600_000;
@@ -99,7 +100,7 @@ function begin(step: Step, restore: Restore): Move {
   const writes: RecordWrite[] = [];
   for (const [at, part] of restore.parts.entries()) {
     const order = orderOf(step, restore, part, orderIdOf(step.move, at));
-    // The controller records the revision of a new service in a later plan.
+    // The controller records the revision of a new service, or its built image, in a later plan.
     if (order === undefined) return step.move;
     if (typeof order === 'string') return end(step, 'failed', order);
     writes.push(...orderWrite(step.context, order));
@@ -118,8 +119,9 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
   const named = part.service === move.service ? revision : undefined;
   const known = tables.revisions.get(service.name)?.get(named ?? nextRevisionOf(tables, service)?.revision ?? '')?.record;
   if (!known) return named === undefined ? undefined : `the revision ${named} is deleted`;
-  const wait = startWait(context, { service, revision: known.revision, spec: known.spec, imageDigest: known.image_digest });
-  if (wait) return wait.message;
+  const imageDigest = imageToRun(known);
+  const wait = startWait(context, { service, revision: known.revision, spec: known.spec, imageDigest });
+  if (wait) return wait.reason === 'image_building' ? undefined : wait.message;
   const ids = { service: service.name, slot: String(slot), ...(service.stack !== undefined && { stack: service.stack }) };
   const repository = backupOf(tables, part)?.repository ?? repositoryPathOf(tables.meta.record, ids);
   const { disks } = recordAfter({ context, move }, part);
@@ -148,7 +150,15 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
     step: 'prepare',
     volumes,
     repository: repositoryOf({ repository }, target),
-    app: orderAppOf({ ...known, ...known.spec, ...ids, slot, run, ...backupCommandsOf(service) }),
+    app: orderAppOf({
+      ...known,
+      ...known.spec,
+      ...(imageDigest && { image_digest: imageDigest }),
+      ...ids,
+      slot,
+      run,
+      ...backupCommandsOf(service),
+    }),
     ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
     // No node has the built images after a total loss, and no instance runs that a missing image would keep stopped.
     ...(restore.needs_all && { images: [] }),

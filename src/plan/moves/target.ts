@@ -13,12 +13,13 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { type Disks, desiredDisks } from '#plan/volumes/pools.ts';
 import type { Group } from './group.ts';
+import { sendersFor } from '#plan/images/sources.ts';
 
 /** Returns the revision that the next instance of a service runs. */
 export function nextRevisionOf(
   tables: ClusterTables,
   service: Service,
-): (Pick<ServiceRevision, 'image_architectures' | 'image_digest' | 'spec'> & { revision?: string }) | undefined {
+): (Pick<ServiceRevision, 'built_image' | 'image_architectures' | 'image_digest' | 'spec'> & { revision?: string }) | undefined {
   const { revision, rollout } = tables.statuses.get(service.name)?.record ?? {};
   const stays = tables.revisions.get(service.name)?.get(revision ?? '')?.record.followed?.has_data;
   const isStopped = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete' && !stays;
@@ -39,7 +40,8 @@ function needsOf(context: PlanContext, group: Group) {
     if (!next) return [];
     // The others of the group arrive with it.
     const affinities = context.affinitiesOf(service).filter((other) => !group.slots.some((one) => one.service === other.service));
-    return [placementRequestOf(service, next.spec, { slot, claims, affinities, architectures: next.image_architectures })];
+    const [architectures, senders] = [next.image_architectures, sendersFor(tables, name, next.spec.run.image)];
+    return [placementRequestOf(service, next.spec, { slot, claims, affinities, architectures, senders })];
   };
   const all = [
     ...group.slots.flatMap(({ service, slot }) => requestFor(service, slot)),

@@ -9,6 +9,7 @@ import { expectedOn } from '#plan/volumes/copies.ts';
 import type { Group } from './group.ts';
 import { ordersOf, ownerOf } from '#plan/volumes/move-record.ts';
 import { nextRevisionOf } from './target.ts';
+import { imageToRun } from '#plan/images/reference.ts';
 
 /** Returns the orders that a move needs in its phase, without their statuses. The phase is over when all are done. */
 export function transferOrders(tables: ClusterTables, move: Move, group: Group): VolumeOrder[] {
@@ -59,8 +60,8 @@ export function volumesOf(tables: ClusterTables, { records, volumes }: Group): O
 function imagesOf(tables: ClusterTables, { assignments }: Group): NonNullable<VolumeOrder['images']> {
   return [...new Set(assignments.map(({ service }) => service))].slice(0, 64).flatMap((name) => {
     const service = tables.services.get(name)?.record;
-    const { image_digest: digest, spec } = (service && nextRevisionOf(tables, service)) ?? {};
-    const image = spec?.run.image;
+    const next = service && nextRevisionOf(tables, service);
+    const [image, digest] = [next?.spec.run.image, imageToRun(next)];
     return image === undefined ? [] : { service: name, image, ...(digest !== undefined && { image_digest: digest }) };
   });
 }

@@ -44,6 +44,8 @@ export interface PlanContext extends VolumeContext {
   affinitiesOf(service: Service): readonly Affinity[];
   /** Images of new revisions whose digests only a registry knows, by the key of the revision and the version of the login. */
   images: Map<string, ImageQuestion>;
+  /** The builds for which something waits, by the key of their revision. `orders`: their keys. */
+  builds: Map<string, { wait: Explained; orders: string[] }>;
   /** Lost nodes whose machines must be silent before their data is recovered. */
   probes: Map<string, AgentAddress>;
   /** The prunes that the controller must run, by the id of their results. */
@@ -82,6 +84,7 @@ export function createContext(snapshot: ClusterSnapshot, usage?: UsageCache): Pl
     actions: [],
     blocked: [],
     images: new Map(),
+    builds: new Map(),
     probes: new Map(),
     prunes: new Map(),
     key: (kind, ...ids) => keyOf(snapshot.tables.clusterId, kind, ...ids),

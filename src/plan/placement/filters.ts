@@ -134,7 +134,7 @@ export const filters = {
   },
   image: {
     scope: 'instance',
-    fits: ({ node }, { run }) => !lacksImage(node, run),
+    fits: ({ node }, { run, senders }) => !lacksImage(node, run, senders),
     lack: () => 'have its image',
     explain: ({ view }) => reasonOf('image_elsewhere', { node: view.id }),
     relax: (search) => changeNodes(search, ({ node }) => ({ node: { ...node, images: [search.request.run.image ?? ''] } })),
@@ -258,9 +258,9 @@ export function missingModuleDriver({ run }: Pick<Service, 'run'>, nodes: readon
   return `no node runs the driver ${run.driver}`;
 }
 
-/** Checks whether an instance needs a pushed image that the node does not report. */
-export function lacksImage({ images }: Pick<Node, 'images'>, { image = '' }: Run): boolean {
-  return isImageId(image) && !images?.includes(image);
+/** Checks whether an instance needs a pushed image that the node neither reports, nor can get from a node of its architecture. */
+export function lacksImage({ arch, images }: Node, { image = '' }: Run, senders: readonly Node[] = []): boolean {
+  return isImageId(image) && !images?.includes(image) && !senders.some((sender) => sender.arch === arch);
 }
 
 /** Returns a marked copy on which the agent would not start the instance, unless a record names it: then its move soon ends the mark. */

@@ -231,6 +231,11 @@ export class Placer {
     }
   }
 
+  /** Lets an instance start on a node that must first get its pushed image, but only if no node that has the image fits. */
+  withSenders(request: PlacementRequest, senders: PlacementRequest['senders']): PlacementRequest {
+    return senders.length === 0 || [...this.refusals(request).values()].includes(undefined) ? request : { ...request, senders };
+  }
+
   #orderFor(request: PlacementRequest): Order {
     const { resources, meshMode, ownPorts, upstreams } = request;
     const wants = JSON.stringify([
@@ -240,6 +245,7 @@ export class Placer {
       machinePortsOf(request.run),
       request.run.network,
       request.run.image,
+      request.senders.length,
       request.architectures,
       request.disks,
       this.#hasMarks && request.slot,

@@ -27,7 +27,7 @@ test('instances run only where their image is; an update waits for its image, an
 test('an instance that must stop before its successor starts stays while its node lacks the new image', () => {
   const cluster = new ModelCluster();
   cluster.addNode('a', { images: [first] });
-  cluster.addNode('b', { images: [second] });
+  cluster.addNode('b', { images: [second], api_port: 9102 });
   const volumes = [{ source: 'data', target: '/data' }];
   cluster.put('service', serviceOf('db', { run: { image: first, volumes } }));
   cluster.settle();
@@ -51,4 +51,29 @@ test('a global service starts on a node once it has the image', () => {
   cluster.put('node', { ...cluster.node('b'), node_id: 'b', ip: cluster.node('b')?.ip ?? '', images: [first] });
   cluster.settle();
   assert.deepEqual(nodes().sort(), ['a', 'b']);
+});
+
+test('a node of the same architecture gets the image from another one, but only if no node that has it fits', () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('a', { images: [first], api_port: 9102, arch: 'amd64' });
+  cluster.addNode('b', { arch: 'amd64' });
+  cluster.addNode('c', { arch: 'arm64' });
+  cluster.put('service', serviceOf('web', { replicas: 2, run: { image: first } }));
+  cluster.settle();
+  assert.deepEqual(
+    cluster.assignments('web').map(({ node_id: id }) => id),
+    ['a', 'a'],
+  );
+  cluster.delete(cluster.key('service', 'web'));
+  cluster.settle();
+  cluster.put('service', serviceOf('web', { replicas: 3, placement: { max_per_node: 1 }, run: { image: first } }));
+  cluster.settle();
+  assert.deepEqual(
+    cluster
+      .instances('web')
+      .map(({ node_id: id }) => id)
+      .sort(),
+    ['a', 'b'],
+  );
+  assert.match(cluster.status('web')?.blocked[0]?.message ?? '', /1 does not have its image/);
 });

@@ -2,7 +2,7 @@
 import { hostPortsOf } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
-import type { DriverName, ExtraPort, Resources, Run, Service, ServiceRevision, Upstream } from '#model/core/generated.ts';
+import type { DriverName, ExtraPort, Node, Resources, Run, Service, ServiceRevision, Upstream } from '#model/core/generated.ts';
 import { DiskClaims, type Disks, disksOf } from '#plan/volumes/pools.ts';
 import { type Affinity, ownAffinities, type PlacementSpec } from './constraints.ts';
 
@@ -32,6 +32,8 @@ export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' 
   affinities: readonly Affinity[];
   /** Those of its image; undefined if they are unknown. */
   architectures: readonly string[] | undefined;
+  /** The nodes that can send its pushed image. */
+  senders: readonly Node[];
   /** A cordon or a drain does not keep it from a node. */
   ignoresIntent: boolean;
   /** Nodes of the instances that this one replaces: until those end, each node may exceed max_per_node by one. */
@@ -52,6 +54,7 @@ export function placementRequestOf(
     isTied = false,
     affinities = ownAffinities(service),
     architectures,
+    senders = [],
     replaces = [],
   }: Pick<PlacementRequest, 'slot'> & Partial<PlacementRequest>,
 ): PlacementRequest {
@@ -77,6 +80,7 @@ export function placementRequestOf(
     isTied: isTied || service.mode === 'global',
     affinities,
     architectures,
+    senders,
     ignoresIntent: service.mode === 'global',
     replaces,
     isPatient,

@@ -20,6 +20,7 @@ import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { downWithout, rebootRefusal, type RebootStep, runsOn, stayingInstancesOf, stopsStore, type Voter } from './impact.ts';
 import { isRebooting } from './record.ts';
+import { sendersFor } from '#plan/images/sources.ts';
 
 export interface RebootPlan {
   steps: RebootStep[];
@@ -131,11 +132,12 @@ function canMove(context: PlanContext, from: Node, { instance, record, service }
   // A joiner runs where its target does.
   const deciding = run.join ? services.get(run.join.service)?.record.run : run;
   if (!isDrained && machineUseOf(deciding) !== undefined) return false;
+  const senders = sendersFor(context.snapshot.tables, service, run.image);
   return context.nodes.known.some((view) => {
     const node = view.entry?.record;
     if (!node || view.id === record.node_id || !(isPlaceable(view) || (isRebooting(node) && node.reboot?.intent === 'active')))
       return false;
-    return allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !lacksImage(node, run);
+    return allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !lacksImage(node, run, senders);
   });
 }
 

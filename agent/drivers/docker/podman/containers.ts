@@ -82,6 +82,14 @@ export async function startContainer(apis: Apis, request: Request, id: string): 
   return apis.docker(request);
 }
 
+/** Creates an image from a container. Podman 4 ignores the settings in the body, and would keep the container's command and user. */
+export function commitContainer({ docker }: Apis, request: Request): Promise<unknown> {
+  const { _body: settings, _query: query } = request.options as { _body: Docker.ContainerCreateOptions; _query: object };
+  const { Cmd: command, Entrypoint: entrypoint, User: user } = settings;
+  const changes = [`ENTRYPOINT ${JSON.stringify(entrypoint ?? [])}`, `CMD ${JSON.stringify(command ?? [])}`, `USER ${user || 0}`];
+  return docker({ ...request, options: { _body: settings, _query: { ...query, changes: changes.join('\n') } } });
+}
+
 /** Removes a container by Podman's own API. Docker's would wait for the app to stop, and keep one whose namespaces another has joined. */
 export async function removeContainer({ libpod }: Apis, { options = {} }: Request, id: string): Promise<void> {
   const query = { force: options['force'] === true, volumes: options['v'] === true, depend: true, timeout: 0 };

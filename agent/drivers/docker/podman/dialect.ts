@@ -4,7 +4,15 @@ import { callbackify } from 'node:util';
 import type Docker from 'dockerode';
 import { diskFiles } from '#platform/system/files.ts';
 import { createNetwork, listNetworks, removeNetwork } from './bridges.ts';
-import { attachLater, createContainer, inspectContainer, readContainer, removeContainer, startContainer } from './containers.ts';
+import {
+  attachLater,
+  commitContainer,
+  createContainer,
+  inspectContainer,
+  readContainer,
+  removeContainer,
+  startContainer,
+} from './containers.ts';
 import { type LogsQuery, openLogFile } from './logs.ts';
 import { type Apis, apisOf, type Dialer, type Request } from './requests.ts';
 import { asDockersVolume, createVolume, inspectImage, pullImage, removeImage, withDockersNames } from './storage.ts';
@@ -19,6 +27,7 @@ const answers: readonly [RegExp, Answer][] = [
   [/^POST \/containers\/([^/]+)\/start$/, startContainer],
   [/^DELETE \/containers\/([^/]+)$/, removeContainer],
   [/^GET \/containers\/([^/]+)\/logs$/, readLogs],
+  [/^POST \/commit$/, commitContainer],
   [/^GET \/networks$/, listNetworks],
   [/^POST \/networks\/create$/, createNetwork],
   [/^DELETE \/networks\/([^/]+)$/, removeNetwork],

@@ -5,6 +5,7 @@
  * with docs/settings.md, where operators find it. Not EXEC: only a person's command uses it, and a proxy may deny it.
  */
 export const usedApi: Readonly<Record<string, readonly string[]>> = {
+  COMMIT: ['POST'],
   CONTAINERS: ['GET', 'POST', 'PUT', 'DELETE'],
   EVENTS: ['GET'],
   IMAGES: ['GET', 'POST', 'DELETE'],

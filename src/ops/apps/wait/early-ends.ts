@@ -1,4 +1,4 @@
-// Ends a wait early: if a grant is missing, if a registry requires a login, or if an instance keeps failing to start.
+// Ends a wait early: if a grant is missing, if a registry requires a login, if a build fails, or if an instance keeps failing to start.
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { JobRun, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -14,6 +14,7 @@ import { registryHostOf } from '#plan/images/reference.ts';
 import { mirroredEntry } from '#ops/store/mirrored-records.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
 import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
+import { isBuildFailure } from '#plan/apps/rollouts/builds.ts';
 
 const kinds = ['service', 'service-status', 'grant'] as const;
 
@@ -58,6 +59,15 @@ export function missingLogin(clusterId: string, mirror: Mirror, name: string): P
   const { secret } = chooseLogin(registryHostOf(run?.image ?? ''), stack, currentVersion);
   const { details, message, reason } = blocked;
   if (secret?.version !== details?.['version']) return undefined;
+  return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+}
+
+/** Returns the failure of a service whose image could not be built; undefined if that has not happened. */
+export function failedBuild(clusterId: string, mirror: Mirror, name: string): Progress | undefined {
+  const status = mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
+  const blocked = status?.blocked.find(({ reason }) => isBuildFailure(reason));
+  if (!blocked || status?.observed_mod_revision !== mirror.get(keyOf(clusterId, 'service', name))?.modRevision) return undefined;
+  const { details, message, reason } = blocked;
   return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
 }
 

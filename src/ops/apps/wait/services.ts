@@ -8,7 +8,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/apps/rollouts/crash-loops.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { loginPrefix, missingGrant, missingLogin, startChecker } from './early-ends.ts';
+import { failedBuild, loginPrefix, missingGrant, missingLogin, startChecker } from './early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { failedProgressOf, type Observed, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
@@ -37,7 +37,8 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
       const isSeen = status !== undefined && status.observed_mod_revision >= target.modRevision;
       const unstarted = checkStarts(instances, ({ revision }) => isSeen && revision === status.revision);
       const progress = missingGrant(clusterId, mirror, service) ?? progressOf(target, observed);
-      const failure = progress.state === 'waiting' && (missingLogin(clusterId, mirror, service) ?? unstarted ?? crashLoop(mirror));
+      const withoutImage = missingLogin(clusterId, mirror, service) ?? failedBuild(clusterId, mirror, service);
+      const failure = progress.state === 'waiting' && (withoutImage ?? unstarted ?? crashLoop(mirror));
       if (failure) return failure;
       return progress.state === 'failed' ? progress : routes(mirror, service, progress);
     };

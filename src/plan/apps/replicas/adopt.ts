@@ -16,6 +16,7 @@ import { appAddressOf, managedAssignment, takeExtraPorts, withLocalPorts } from 
 import type { InstanceSpec } from '#plan/apps/rollouts/spec.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
+import { buildWait } from '#plan/apps/rollouts/builds.ts';
 
 /** The decision about one manual instance. */
 export interface Adoption {
@@ -34,7 +35,7 @@ export function adoptManual(context: PlanContext, target: InstanceSpec, { instan
   const taken = new Set(instances.map(({ record }) => record.slot));
   return manual.map((view) => {
     const use = context.fleet().use(view.node.id);
-    const blocked = whyNotAdopted(target.service, view, use);
+    const blocked = whyNotAdopted(target.service, view, use) ?? buildWait(context, target);
     if (blocked || !use) return { view, writes: [], ...(blocked && { blocked }) };
     const slot = view.record.slot ?? lowestFree(taken);
     taken.add(slot);

@@ -7,20 +7,21 @@ import { exists, type InstanceView, type ServiceParts } from '#plan/apps/instanc
 import { type Budget, isKnownToWork } from './budget.ts';
 import { type ManagedService, startsOf } from './managed-service.ts';
 import { sharesData } from './start.ts';
+import { imageToRun } from '#plan/images/reference.ts';
 
 /** Splits a service into its replicas and its canaries. Without `canaries`, `replicas` is the whole service. */
 export function splitOffCanaries(managed: ManagedService): { replicas: ManagedService; canaries?: ManagedService } {
-  const { decision, image, login, parts, service, update } = managed;
+  const { decision, image, imageWait, parts, service, update } = managed;
   const { revision, rollout } = decision;
   const spec = rollout.canary && revisionSpecOf(service);
   if (!rollout.canary || !spec) return { replicas: managed };
   const [old, own] = [membersOf(managed, (of) => of !== revision), membersOf(managed, (of) => of === revision)];
   const { instances } = rollout.canary;
   // A pause keeps the canaries that run, and adds none.
-  const count = update.paused || login ? Math.min(instances, new Set(own.running.map(({ record }) => record.slot)).size) : instances;
+  const count = update.paused || imageWait ? Math.min(instances, new Set(own.running.map(({ record }) => record.slot)).size) : instances;
   const missing = Math.max(0, count - own.parts.instances.filter(exists).length - own.parts.orphans.length);
   const replicas = { ...managed, ...old, ...startsOf(managed, decision.target, old.parts), room: managed.room + count - missing };
-  const target = { service, revision, spec, imageDigest: image?.image_digest };
+  const target = { service, revision, spec, imageDigest: imageToRun(image) };
   const { dependency, placer } = startsOf(managed, target, parts);
   const canaries: ManagedService = {
     ...managed,

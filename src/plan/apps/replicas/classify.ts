@@ -22,6 +22,7 @@ import { awaitsAbandonedCopy } from '#plan/volumes/copies.ts';
 import { architecturesOf, isBound, type ManagedService, rebalanceOf } from './managed-service.ts';
 import { evictionOf } from './eviction.ts';
 import { bindingOf } from './last-nodes.ts';
+import { sendersOf } from '#plan/images/sources.ts';
 
 /**
  * current: as desired, or left alone in doubt. outdated: an instance of another revision replaces it. misplaced: an instance on another
@@ -120,8 +121,8 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   const driver = assignedDriver(view);
   if (!view.ready && view.assignment?.record.run !== undefined && lacksDriver(node, driver))
     return leaves(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);
-  if (view.record.reason_code === 'image_missing' && lacksImage(node, view.assignment?.record.run ?? {}))
-    return leaves(managed, view, 'unstartable', `node ${id} no longer has its image`);
+  const withoutImage = view.record.reason_code === 'image_missing' && classifyMissingImage(managed, view, node);
+  if (withoutImage) return withoutImage;
   const mounts = { claims: managed.context.disks, run: view.assignment?.record.run ?? {}, slot: view.record.slot ?? 0 };
   const marked = view.record.reason_code === 'copy_marked' ? markedCopyOn(node, mounts) : undefined;
   if (marked !== undefined) return leaves(managed, view, 'unstartable', `node ${id} has an outdated or incomplete copy of ${marked}`);
@@ -147,6 +148,16 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   if (bound) return bound;
   if (atMs <= managed.context.snapshot.nowMs || isBound(managed, view)) return leaves(managed, view, 'misplaced', `node ${id} ${problem}`);
   return blocked(view, explain('moves_soon', { instance: view.id, node: id, problem }), atMs);
+}
+
+/** Classifies an instance that waits for an image that no registry has; undefined if it may still arrive. */
+function classifyMissingImage(managed: ManagedService, view: InstanceView, node: Node): Classified | undefined {
+  const { tables } = managed.context.snapshot;
+  const { image_digest: built, run = {} } = view.assignment?.record ?? {};
+  // Its successor gets the result of the next build, also on the same node.
+  if (run.build) return sendersOf(tables, built).length > 0 ? undefined : { state: 'unstartable', cause: 'no node has its image' };
+  const isLacking = lacksImage(node, run, sendersOf(tables, run.image));
+  return isLacking ? leaves(managed, view, 'unstartable', `node ${node.node_id} no longer has its image`) : undefined;
 }
 
 /** Returns why the node's policy refuses an instance. It applies at each start: a unit stays until its agent refuses to start it again. */

@@ -16,14 +16,17 @@ import { emptySubsetOf } from './empty-subset.ts';
 import { globalSlots } from './global.ts';
 import { type LastNodes, lastNodesOf } from './last-nodes.ts';
 import { isPlaceable } from '#plan/nodes/node-health.ts';
-import type { InstanceSpec } from '#plan/apps/rollouts/spec.ts';
+import { type InstanceSpec, revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait, upgradeWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
 import { exists, type InstanceView, servicePartsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
-import { imageOfRevision, loginWait } from '#plan/apps/rollouts/revision-image.ts';
+import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
 import { decideRollout } from '#plan/apps/rollouts/rollout.ts';
 import type { Recording } from '#plan/apps/rollouts/revisions.ts';
+import { buildWait } from '#plan/apps/rollouts/builds.ts';
+import { imageToRun } from '#plan/images/reference.ts';
+import { sendersFor } from '#plan/images/sources.ts';
 
 /** Backs up the data of a service before it gets this revision and image. `at`: the end of the backup; absent if it has no data. */
 export type BackUpBeforeUpdate = (
@@ -42,8 +45,8 @@ export interface ManagedService extends Recording {
   beside: readonly InstanceView[];
   /** Instances that an operator wrote by hand; `parts` contains their adopted records. */
   adoptions: readonly Adoption[];
-  /** Why there is no image, if a person must act. */
-  login: Explained | undefined;
+  /** Why the requested revision has no image, if that may take long: it needs a login, or its first build. */
+  imageWait: Explained | undefined;
   replicas: number;
   /** Of a global service: the node of each slot. */
   slotNodes: ReadonlyMap<number, string> | undefined;
@@ -82,14 +85,14 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
   // The limit keeps drains that never end from filling the cluster.
   const overlap = update.order === 'start-first' ? Math.min(replicas, existing.filter(({ isEnding }) => isEnding).length) : 0;
   const room = replicas + update.max_surge + overlap - existing.length - found.orphans.length - found.broken.length;
-  const login = image ? undefined : loginWait(context, service, revision);
+  const imageWait = imageWaitOf(context, service, revision, image, replicas);
   const decision = decideRollout({
     service: entry,
     replicas,
     revision,
     isFollowed: revision !== base,
-    imageDigest: image?.image_digest,
-    needsLogin: login !== undefined,
+    imageDigest: imageToRun(image),
+    waitsForImage: imageWait !== undefined,
     status: tables.statuses.get(service.name),
     revisions: tables.revisions.get(service.name),
     isBroken: (of) => tables.invalid.has(context.key('revision', service.name, of)),
@@ -114,7 +117,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
     decision,
     base,
     image,
-    login,
+    imageWait,
     replicas,
     slotNodes,
     lastNodes,
@@ -123,6 +126,12 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
     overlap,
     ...startsOf({ context, lastNodes }, decision.target, parts),
   };
+}
+
+function imageWaitOf(context: PlanContext, service: Service, revision: string, image: RevisionImage | undefined, replicas: number) {
+  if (!image) return loginWait(context, service, revision);
+  const spec = service.run?.build && image.built_image === undefined && replicas > 0 && revisionSpecOf(service);
+  return spec ? buildWait(context, { service, revision, spec, imageDigest: undefined }) : undefined;
 }
 
 /** Returns the placer for instances of a revision, and what they wait for, both evaluated on first use. */
@@ -192,7 +201,7 @@ export function requestFor(
   const replaced = (beside.length > 0 ? [...parts.instances, ...beside] : parts.instances).filter(
     (view) => view.record.slot === slot && exists(view) && !view.isEnding,
   );
-  return placementRequestOf(service, decision.target.spec, {
+  const request = placementRequestOf(service, decision.target.spec, {
     slot,
     claims: context.disks,
     affinities: context.affinitiesOf(service),
@@ -201,6 +210,8 @@ export function requestFor(
     ...more,
     ...(slotNodes && { boundTo: slotNodes.get(slot), isPatient: false }),
   });
+  const senders = sendersFor(context.snapshot.tables, service.name, request.run.image);
+  return senders.length === 0 ? request : managed.placer().withSenders(request, senders);
 }
 
 /** Returns the architectures of a revision's image; undefined if they are unknown. */

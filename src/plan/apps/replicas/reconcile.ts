@@ -22,10 +22,10 @@ import { keepUpToDate } from '#plan/apps/services/sync-assignments.ts';
 /** Adds the actions for one service to the plan, and returns its status. */
 export function planManaged(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ServiceReport {
   const managed = observeService(context, entry, backUp);
-  const { decision, image, login } = managed;
-  if (!image && !login) context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
-  // A login may take days, in which the previous revision needs its instances.
-  if (!image && (!login || decision.target.revision === decision.revision)) return serviceReportOf(managed, []);
+  const { decision, image, imageWait } = managed;
+  if (!image && !imageWait) context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
+  // A login or a build may take days, in which the previous revision needs its instances.
+  if (!image && (!imageWait || decision.target.revision === decision.revision)) return serviceReportOf(managed, []);
   const orphans = Map.groupBy(managed.parts.orphans, (orphan) => decideOrphan(context, orphan));
 
   const staying = [...(orphans.get('restore') ?? []), ...(orphans.get('stay') ?? [])];

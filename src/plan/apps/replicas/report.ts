@@ -7,6 +7,7 @@ import { emptySubsetOf } from './empty-subset.ts';
 import { planFollow } from './follow-tag.ts';
 import { storedNodesOf } from './last-nodes.ts';
 import type { ManagedService } from './managed-service.ts';
+import { imageToRun } from '#plan/images/reference.ts';
 
 /** Returns the status of the service. Also adds what blocks it, and its timers, to the plan. */
 export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[]): ServiceReport {
@@ -15,7 +16,8 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
   const ready = running.filter((view) => view.ready);
   const completed = ready.filter(({ record }) => record.state === 'completed').length;
   const nowhere = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
-  const all: BlockedSlot[] = [...nowhere, ...pausedRollout(managed), ...adoptions.flatMap((one) => one.blocked ?? []), ...blocked];
+  const ofSlots = blocked.filter(({ message }) => message !== managed.imageWait?.message);
+  const all: BlockedSlot[] = [...nowhere, ...pausedRollout(managed), ...adoptions.flatMap((one) => one.blocked ?? []), ...ofSlots];
   // Also if no instance is due, or the rollout has failed because of it.
   const missing = secretWait(context, entry.record);
   if (missing && !all.some(({ reason }) => reason === missing.reason)) all.push(missing);
@@ -35,10 +37,10 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
     updated: ready.filter((view) => view.record.revision === revision).length,
     rollout,
     imageDigest:
-      context.snapshot.tables.revisions.get(entry.record.name)?.get(revision)?.record.image_digest ??
+      imageToRun(context.snapshot.tables.revisions.get(entry.record.name)?.get(revision)?.record) ??
       (images.size === 1 ? [...images.values()][0]?.digest : undefined),
     blocked: all,
-    conditions: [...empty, ...(images.size > 1 ? [differentImages([...images.values()])] : []), ...conditions],
+    conditions: [...empty, ...(images.size > 1 && !entry.record.run?.build ? [differentImages([...images.values()])] : []), ...conditions],
     lastNodes: storedNodesOf(managed.lastNodes),
   };
 }
@@ -66,8 +68,8 @@ function differentImages(images: readonly RunningImage[]): ReportedCondition {
   return { type: 'image_differs', ...explain('image_differs', { images: found }) };
 }
 
-function pausedRollout({ decision, login, service }: ManagedService): BlockedSlot[] {
-  if (login) return [login];
+function pausedRollout({ decision, imageWait, service }: ManagedService): BlockedSlot[] {
+  if (imageWait) return [imageWait];
   const { canary, from_revision: previous, revision, state } = decision.rollout;
   if (canary?.ready_at !== undefined) return [explain('canary_waiting', { service: service.name, revision, previous })];
   return state === 'paused' ? [explain('rollout_paused', { service: service.name, revision, previous })] : [];

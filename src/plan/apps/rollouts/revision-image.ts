@@ -1,7 +1,7 @@
 // Decides which image a revision runs: the one that the registry has for its tag when the operator requests the revision.
 // Guarantees: the digest is known before the first instance starts, and never changes. It comes from the registry alone, never from a node.
 // If the registry does not answer, the revision runs the tag, and its record says why. If it requires a login, the revision waits.
-// A grant's image wins over the pin of a deployment, and both win over the registry.
+// A grant's image wins over the pin of a deployment, and both win over the registry. With `run.build`, builds.ts adds to that image.
 import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
@@ -13,9 +13,11 @@ import { chooseLogin, loginIn } from '#plan/secrets/registry-logins.ts';
 import { isImageId, isTagged, pinnedDigestOf, registryHostOf } from '#plan/images/reference.ts';
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { isAbandoned, recordedRevisions } from './requested-revision.ts';
+import { sameJson } from '#model/core/json.ts';
+import { sendersOf } from '#plan/images/sources.ts';
 
 /** The fields of a revision's record about its image. */
-export type RevisionImage = Pick<ServiceRevision, 'image_architectures' | 'image_digest' | 'image_problem'>;
+export type RevisionImage = Pick<ServiceRevision, 'built_image' | 'built_on' | 'image_architectures' | 'image_digest' | 'image_problem'>;
 
 /** Returns a revision's image; undefined until the registry responds, or while it requires a login: then no instance may start. */
 export function imageOfRevision(
@@ -24,10 +26,37 @@ export function imageOfRevision(
   revision: string,
   instances: readonly InstanceView[] = [],
 ): RevisionImage | undefined {
+  const { tables } = context.snapshot;
+  const recorded = tables.revisions.get(service.name)?.get(revision)?.record;
+  if (recorded) return recorded;
+  if (!service.run?.build) return pulledImageOf(context, service, revision, instances);
+  // Its instances do not show on which image theirs was built.
+  const base = pulledImageOf(context, service, revision, []);
+  return base && { ...base, ...earlierBuildOf(tables, service, base) };
+}
+
+/** Returns the newest build of the same script on the same image, unless `rollout restart` has run since, which removes the pin. */
+function earlierBuildOf(tables: ClusterTables, { name, restart, run = {} }: Service, base: RevisionImage): RevisionImage {
+  const isSame = ({ image_digest: digest, spec }: ServiceRevision): boolean =>
+    digest === base.image_digest &&
+    spec.run.image === run.image &&
+    sameJson(spec.run.build, run.build) &&
+    (run.pinned_image !== undefined || (spec.restart ?? 0) === (restart ?? 0));
+  const [same] = recordedRevisions(tables, name)
+    .filter((one) => isSame(one) && sendersOf(tables, one.built_image).length > 0)
+    .sort((a, b) => (b.number ?? 0) - (a.number ?? 0));
+  const { built_image, built_on, image_architectures } = same ?? {};
+  return { ...(built_image && { built_image }), ...(built_on && { built_on }), ...(image_architectures && { image_architectures }) };
+}
+
+function pulledImageOf(
+  context: PlanContext,
+  service: Service,
+  revision: string,
+  instances: readonly InstanceView[],
+): RevisionImage | undefined {
   const { name, run } = service;
   const { memory, tables } = context.snapshot;
-  const recorded = tables.revisions.get(name)?.get(revision)?.record;
-  if (recorded) return recorded;
   // Its record was deleted by hand: its instances show what it runs.
   const running = instances.find((view) => view.record.revision === revision)?.assignment?.record;
   if (running) return running.image_digest === undefined ? {} : { image_digest: running.image_digest };

@@ -13,6 +13,7 @@ import { marker } from '#model/databases/marker.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
 import { type InstanceSpec, revisionSpecOf } from './spec.ts';
 import { isPromoted } from './requested-revision.ts';
+import { imageToRun } from '#plan/images/reference.ts';
 
 export type RolloutState = NonNullable<ServiceStatus['rollout']>;
 
@@ -40,8 +41,8 @@ export interface RolloutInput {
   isFollowed?: boolean;
   /** Digest of its image, if it is known. */
   imageDigest: string | undefined;
-  /** The revision waits for a registry login, which pauses its rollout. */
-  needsLogin: boolean;
+  /** The revision waits for a registry login or for its build, which pauses its rollout. */
+  waitsForImage: boolean;
   status: Entry<ServiceStatus> | undefined;
   revisions: ReadonlyMap<string, Entry<ServiceRevision>> | undefined;
   /** Whether the record of a revision is unreadable. */
@@ -128,7 +129,7 @@ function leavesDatabase({ revisions, service: { record } }: RolloutInput, previo
 
 /** Checks whether the rollout pauses. Without a previous revision there is nothing to keep, so an operator's pause has no effect. */
 function canPause(input: RolloutInput, previous: string | undefined): boolean {
-  return input.needsLogin || (updateSettingsOf(input.service.record).paused && previous !== undefined && isKnown(input, previous));
+  return input.waitsForImage || (updateSettingsOf(input.service.record).paused && previous !== undefined && isKnown(input, previous));
 }
 
 function deadlineOf({ heldUpUntilMs, nowMs, service }: RolloutInput): string {
@@ -206,7 +207,7 @@ function targetOf(
     canary !== undefined || ((state === 'failed' || state === 'rolled_back' || state === 'paused') && !hasChangedData(input));
   const recorded = isStopped && previous !== undefined ? revisions?.get(previous)?.record : undefined;
   if (recorded) {
-    const target = { service, revision: recorded.revision, spec: recorded.spec, imageDigest: recorded.image_digest };
+    const target = { service, revision: recorded.revision, spec: recorded.spec, imageDigest: imageToRun(recorded) };
     return { target, unreadable: undefined };
   }
   const spec = revisionSpecOf(service);

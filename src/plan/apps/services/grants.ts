@@ -28,6 +28,7 @@ import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
 import { secretWait } from './secrets.ts';
 import { clusterVolumesOf } from '#plan/grants/reserved.ts';
+import { buildWait } from '#plan/apps/rollouts/builds.ts';
 
 /** Returns why a workload waits for its grant; undefined if it need not. `gapIn` gets undefined if the service has no grant. */
 export function grantWait(
@@ -67,7 +68,8 @@ export function admitRequest(context: PlanContext, { record: service }: Entry<Se
 }
 
 /** Returns why no instance of this revision may start, or undefined. It may be a previous revision, with the service's current settings. */
-export function startWait(context: PlanContext, { imageDigest, service, spec }: InstanceSpec): Explained | undefined {
+export function startWait(context: PlanContext, from: InstanceSpec): Explained | undefined {
+  const { imageDigest, service, spec } = from;
   const image = imageDigest ?? spec.run.image;
   const workload = { ...workloadOfService(service, context.reserved, spec), ...(image !== undefined && { image }) };
   const elsewhere: GrantGap = { lacks: 'placement', access: workload.access };
@@ -78,7 +80,8 @@ export function startWait(context: PlanContext, { imageDigest, service, spec }: 
     return isPrevious ? { ...gap, lacks: 'revision' } : gap;
   });
   const user = { ...service, run: withVersionsOf(spec.run, service.run) };
-  return wait ?? secretWait(context, user) ?? writerWait(context, spec.run.volumes?.map(({ source }) => source) ?? []);
+  const sources = spec.run.volumes?.map(({ source }) => source) ?? [];
+  return wait ?? secretWait(context, user) ?? writerWait(context, sources) ?? buildWait(context, from);
 }
 
 /** Returns why a start waits for an instance that lost a volume to a grant: that may take an hour to stop, and write to it until then. */

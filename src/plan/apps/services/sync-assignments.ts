@@ -28,6 +28,7 @@ import { grantWait } from './grants.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import type { RolloutDecision } from '#plan/apps/rollouts/rollout.ts';
 import { secretWait } from './secrets.ts';
+import { imageToRun } from '#plan/images/reference.ts';
 
 interface Checked {
   service: Entry<Service>;
@@ -179,7 +180,7 @@ function changed(before: Assignment, after: Assignment): string {
 }
 
 function digestOf(context: PlanContext, service: string, revision: string): string | undefined {
-  return context.snapshot.tables.revisions.get(service)?.get(revision)?.record.image_digest;
+  return imageToRun(context.snapshot.tables.revisions.get(service)?.get(revision)?.record);
 }
 
 /** Restores an assignment that an operator deleted. */
@@ -191,7 +192,7 @@ function assignAgain(context: PlanContext, view: InstanceView, decision: Rollout
   const spec = known?.spec ?? (record.revision === decision.revision ? revisionSpecOf(service) : undefined);
   const use = context.fleet().use(view.node.id);
   if (!spec || !use) return;
-  const from: InstanceSpec = { service, revision: record.revision, spec, imageDigest: known?.image_digest };
+  const from: InstanceSpec = { service, revision: record.revision, spec, imageDigest: imageToRun(known) };
   const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, from, record));
   const key = context.key('assignment', record.node_id, record.service, record.instance_id);
   planAction(context, 'assignment_write', key, 'the assignment of this instance is missing', [

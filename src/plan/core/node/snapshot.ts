@@ -346,6 +346,8 @@ export interface NodeSnapshot {
   portsInUse?: readonly NewPort[];
   /** The copies of volumes on which no app starts. */
   marks?: MarkViews;
+  /** The node has an order to build an image. */
+  hasBuilds?: boolean;
   /** Of the services with assignments, or with a route that needs one. */
   grants: readonly Grant[];
   assignments: readonly Assignment[];

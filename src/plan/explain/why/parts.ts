@@ -105,6 +105,7 @@ export function followPlan(why: Why, concerns: (key: string) => boolean): void {
     'status_write',
     'revision_record',
     'revision_delete',
+    'build_advance',
     'certificate_delete',
     'instance_ports',
     'cluster_uid',

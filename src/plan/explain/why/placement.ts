@@ -16,6 +16,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand, releaseVolumeCommand, revertCommand } from '#model/core/commands.ts';
 import { activeRun, dependencyAdvice, isBound, recordsOf, releaseCommandOf, type Why } from './parts.ts';
 import { type NodeSearch, refusingFilters, remedyOf } from './remedy.ts';
+import { sendersFor } from '#plan/images/sources.ts';
 
 const mostNodes = 10;
 
@@ -76,6 +77,7 @@ export function whyNoNode(
     claims: why.context.disks,
     affinities: why.context.affinitiesOf(service),
     architectures: why.tables.revisions.get(service.name)?.get(requestedIn(why.tables, service))?.record.image_architectures,
+    senders: sendersFor(why.tables, service.name, spec.run.image),
   });
   const search: NodeSearch = { fleet, request, leave: tie?.leave };
   const refusals = refusingFilters(search);

@@ -39,6 +39,7 @@ import { forgetVolumes } from '#plan/volumes/placement.ts';
 import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
 import { advanceTakeovers } from '#plan/stacks/takeover-steps.ts';
 import { advanceRollingReboot } from '#plan/reboots/advance.ts';
+import { endBuilds } from '#plan/apps/rollouts/builds.ts';
 
 /** A plan, and what the controller must remember for the next one. */
 export interface ClusterPlan extends Plan<ClusterAction> {
@@ -84,6 +85,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   advanceDatabaseChanges(context);
   advanceTakeovers(context);
   planBackups(context);
+  endBuilds(context);
   forgetVolumes(context);
   planRunSpecs(context);
   context.actions.sort((a, b) => rank[a.kind] - rank[b.kind]);

@@ -63,6 +63,7 @@ const rows: Record<ClusterActionKind, Row> = {
   grant_pin: { none: 'bookkeeping: the record of the revision has the same image' },
   instance_grant: { none: 'the status of its service has the event' },
   revision_record: withoutDigest,
+  build_advance: { none: 'the status of its service shows the build, and has the events' },
   instance_create: (done) => [
     ...instanceNotes(done, ({ node_id: node, slot, revision }) => explain('placed', { node, slot, revision })),
     ...deleted(done),

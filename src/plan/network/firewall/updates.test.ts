@@ -25,6 +25,7 @@ import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import type { SidecarConfig, SidecarFile } from '#plan/core/node/sidecar-config.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
+import { buildNetworkOf, buildsService } from './build-network.ts';
 
 const planFilter = (snapshot: NodeSnapshot) => planPacketFilter(snapshot, localInstancesOf(snapshot));
 
@@ -559,4 +560,20 @@ test("a bridge reaches a cloud's metadata only while all its containers ask for 
     return filterGate(snapshot, asking('web-0', asks)) === undefined;
   };
   assert.deepEqual([starts(false, closed), starts(false, open), starts(true, closed), starts(true, open)], [true, false, false, true]);
+});
+
+test('a build waits for a bridge of its own and for its rules, and the bridge ends with the last build', () => {
+  const kinds = (snapshot: NodeSnapshot) =>
+    planNode(snapshot).actions.flatMap((one) => (one.key === `network/${buildsService}` ? one.kind : []));
+  const without = node({}, {}, { hasBuilds: true });
+  assert.deepEqual([kinds(without), buildNetworkOf(without)], [['ensure_network'], undefined]);
+  const networks = { known: true, value: [network(buildsService)] } as const;
+  const unguarded = { ...without, networks };
+  assert.deepEqual([kinds(unguarded), buildNetworkOf(unguarded)], [[], undefined]);
+  const rules = planned(unguarded) ?? assert.fail();
+  assert.partialDeepStrictEqual(rules.bridges, [{ bridge: `br-${buildsService}`, hasMetadata: false }]);
+  const guarded = node({ table: 'current', written: { rules, range } }, {}, { hasBuilds: true, networks });
+  assert.deepEqual(buildNetworkOf(guarded), { name: `net-${buildsService}` });
+  const ended = { ...guarded, hasBuilds: false };
+  assert.deepEqual([kinds(ended), buildNetworkOf(ended)], [['remove_network'], undefined]);
 });

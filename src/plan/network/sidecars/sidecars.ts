@@ -39,6 +39,7 @@ import {
 } from '#plan/core/node/snapshot.ts';
 import { sameJson } from '#model/core/json.ts';
 import { instanceIn, localAddressesIn, type SidecarConfig, type SidecarInstance } from '#plan/core/node/sidecar-config.ts';
+import { buildsService } from '#plan/network/firewall/build-network.ts';
 
 /** Time that a sidecar gets to load new files by itself before the agent asks for a reload. */
 const reloadAfterMs = 3000;
@@ -222,7 +223,8 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   for (const one of onBridges) if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') desired.add(one.assignment.service);
   const staying = onBridges.filter((one) => !isLeaving(one)).map((one) => one.assignment);
   const withIpv6 = new Set(staying.filter(({ run }) => run?.ipv6).map(({ service }) => service));
-  for (const service of new Set(staying.map((one) => one.service))) {
+  const forBuilds = snapshot.hasBuilds ? [buildsService] : [];
+  for (const service of new Set([...staying.map((one) => one.service), ...forBuilds])) {
     const ensure = { kind: 'ensure_network', key: `network/${service}`, service } as const;
     if (!networkOf(snapshot, service)) steps.actions.push({ ...ensure, hasIpv6: false, reason: 'containers of the service need it' });
     if (withIpv6.has(service) && !ipv6NetworkOf(snapshot, service))
@@ -231,7 +233,7 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
   for (const network of [...snapshot.networks.value].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const { service, name } = network;
-    if (desired.has(service) || broken.has(service) || isOnTrial(service, snapshot.nowMs)) continue;
+    if (desired.has(service) || forBuilds.includes(service) || broken.has(service) || isOnTrial(service, snapshot.nowMs)) continue;
     // Remove the sidecar's ports on the gateway first.
     const file = snapshot.mesh.files.get(service);
     if (file && (!file.isIntact || localAddressesIn(file.config).some((one) => one === hostPort(network.gateway, portOf(one))))) continue;

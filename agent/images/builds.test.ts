@@ -1,0 +1,78 @@
+// e2e/machines/node-builds.real.test.ts has the real engine.
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import type { VolumeOrder } from '#model/core/generated.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import { whenAborted } from '#platform/promises.ts';
+import { configOf } from '#agent/testing/testbed.ts';
+import type { Progress } from '#agent/volumes/orders/handler.ts';
+import { Builds } from './builds.ts';
+
+const id = `sha256:${'1'.repeat(64)}`;
+
+/** `codes`: how the scripts end, in order. Without a code, a script hangs. */
+function setUp(t: TestContext, codes: (number | undefined)[]) {
+  const clock = new SimulatedClock();
+  const node = { started: [] as string[], hasNetwork: true };
+  const builds = new Builds({
+    clock,
+    config: configOf('node-1'),
+    buildNetwork: () => (node.hasNetwork ? { name: 'bridge' } : undefined),
+    pullImage: async () => undefined,
+    pushed: { adopt: async () => undefined, ids: () => [] },
+    saved: { open: async (_name, _signal, use) => use({ id, sizes: [], read: async function* () {} }) },
+    oneShots: {
+      build: async ({ labels }, { output }, signal, use) => {
+        const code = codes[node.started.push(labels.service) - 1];
+        await output?.(Buffer.from('Reading\r\u001b[1mE: no such package\n'));
+        if (code === undefined) await whenAborted(signal).then(() => signal.throwIfAborted());
+        if (code === 0) await use('name');
+        return { code: code ?? 1, errors: '' };
+      },
+    },
+  });
+  const begin = (service: string) => {
+    const app = { service, stack: service.replace(/-.*/, ''), slot: 0, run: { image: 'app:1', build: { script: 'true' } } };
+    const order: VolumeOrder = { node_id: 'node-1', order_id: service, owner: 'test', task: 'build', volumes: [], app };
+    const seen = { reports: [] as Progress[], image: undefined as string | undefined };
+    const running = builds.run({ order, signal: t.signal, report: (progress) => seen.reports.push(progress) });
+    running.then(({ image }) => (seen.image = image)).catch(() => undefined);
+    return seen;
+  };
+  return { begin, clock, node };
+}
+
+test('a build that has failed twice reports its last lines until a later attempt succeeds', async (t) => {
+  const { begin, clock } = setUp(t, [100, 100, 0]);
+  const build = begin('web');
+  await clock.until(() => build.image === id);
+  assert.equal(build.reports.filter(({ problem }) => problem).length, 1);
+  assert.deepEqual(build.reports.slice(-2), [
+    { output: 'E: no such package' },
+    { problem: 'the script exited with 100: Reading  E: no such package' },
+  ]);
+});
+
+test('a build waits for its bridge and for the previous build, which ends at its time limit', async (t) => {
+  const { begin, clock, node } = setUp(t, [undefined, 0, undefined]);
+  node.hasNetwork = false;
+  const [slow, next] = [begin('slow'), begin('next')];
+  await clock.advance(10_000);
+  assert.deepEqual(node.started, []);
+  node.hasNetwork = true;
+  await clock.advance(10_000);
+  assert.deepEqual([node.started, next.reports], [['slow'], [{ output: 'another build runs first' }]]);
+  await clock.until(() => next.image === id, 3_600_000);
+  await clock.advance(1_900_000);
+  assert.deepEqual(slow.reports.at(-1), { problem: 'timed out after 30 minutes' });
+});
+
+test('many builds of one stack delay that of another one only once', async (t) => {
+  const { begin, clock, node } = setUp(t, [0, 0, 0, 0]);
+  node.hasNetwork = false;
+  for (const service of ['shop-1', 'shop-2', 'shop-3', 'blog-1']) begin(service);
+  await clock.advance(1000);
+  node.hasNetwork = true;
+  await clock.until(() => node.started.length === 4);
+  assert.deepEqual(node.started, ['shop-1', 'blog-1', 'shop-2', 'shop-3']);
+});

@@ -1,0 +1,100 @@
+// Images between the APIs of agents, with the certificates of nodes. The engines are lists.
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { buffer } from 'node:stream/consumers';
+import { test, type TestContext } from 'node:test';
+import type { NodePolicy } from '#model/core/generated.ts';
+import { issueAuthority, issueLeaf } from '#pki/ca/issue.ts';
+import { generateKey } from '#pki/x509/keys.ts';
+import type { ImageSource } from '#plan/images/sources.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { systemClock } from '#platform/time/clock.ts';
+import { MemoryStore } from '#store/testing/memory-store.ts';
+import { openAgentApi } from '#agent/api/server.ts';
+import { noFunctions } from '#agent/testing/no-functions.ts';
+import { PushedImages } from './pushed-images.ts';
+import { ImageTransfers } from './transfers.ts';
+
+const digestOf = (part: Buffer): string => `sha256:${createHash('sha256').update(part).digest('hex')}`;
+const layer = Buffer.from('the files');
+const config = Buffer.from(JSON.stringify({ rootfs: { diff_ids: [digestOf(layer)] } }));
+const id = digestOf(config);
+
+interface Traits {
+  /** The layer that it sends. */
+  sends?: Buffer;
+  /** The node that it claims to be, and for which it gets the sources. */
+  claims?: string;
+  policy?: NodePolicy;
+}
+
+/** The controller allows the image only for the node `user`. */
+function setUp(t: TestContext) {
+  const authority = issueAuthority(undefined, { clusterId: 'demo', name: 'root', pathLength: 1, now: Date.now() });
+  const common = { store: new MemoryStore(systemClock).client('test'), clock: systemClock, log: silentLog, clusterId: 'demo' };
+  const sources: ImageSource[] = [];
+  return async (name: string, { claims = name, policy = {}, sends }: Traits = {}) => {
+    const { privateKey, privateKeyPem: keyPem } = generateKey();
+    const { certPem } = issueLeaf(authority, {
+      identity: { clusterId: 'demo', kind: 'node', name },
+      publicKey: privateKey,
+      now: Date.now(),
+    });
+    const options = { ...common, credentials: async () => ({ certPem, keyPem, bundlePem: authority.certPem }), policy: () => policy };
+    const node = { loaded: [] as string[], sent: 0 };
+    const pushed = new PushedImages({
+      ...common,
+      disk: async () => undefined,
+      report: async () => undefined,
+      store: {
+        listPushed: async () => node.loaded,
+        adopt: async () => undefined,
+        load: async (image, archive) => void (await buffer(archive('tag')).then(() => node.loaded.push(image))),
+      },
+    });
+    const parts = [config, sends ?? layer];
+    async function* read(): AsyncGenerator<Buffer> {
+      node.sent++;
+      yield* parts;
+    }
+    const transfers = new ImageTransfers({
+      ...options,
+      nodeId: claims,
+      random: { next: () => 0, hex: () => '' },
+      pushed,
+      saved: { open: async (_image, _signal, use) => use({ id, sizes: parts.map(({ length }) => length), read }) },
+      askSources: async (_image, receiver) => (receiver === 'user' || name === 'stranger' ? [...sources] : []),
+    });
+    if (sends) {
+      const api = await openAgentApi({ ...options, ...noFunctions, listen: '127.0.0.1:0', transfers });
+      t.after(() => api.close());
+      sources.push({ node_id: name, ip: '127.0.0.1', api_port: api.port });
+    }
+    return Object.assign(node, { fetch: () => transfers.fetch(id, t.signal) });
+  };
+}
+
+test('a node loads no other content than that of the id, and asks the next sender', async (t) => {
+  const addNode = setUp(t);
+  await addNode('liar', { sends: Buffer.from('a rootkit') });
+  const user = await addNode('user');
+  await assert.rejects(user.fetch(), { code: 'image_missing', message: /from liar: .*layer 1 does not match its digest/ });
+  assert.deepEqual(user.loaded, []);
+  const holder = await addNode('holder', { sends: layer });
+  assert.deepEqual([await Promise.all([user.fetch(), user.fetch()]), user.loaded, holder.sent], [[true, true], [id], 1]);
+});
+
+test('a node sends an image neither to a node that does not need it, nor to one that claims to be another', async (t) => {
+  const addNode = setUp(t);
+  const holder = await addNode('holder', { sends: layer });
+  for (const thief of [await addNode('stranger'), await addNode('impostor', { claims: 'user' })])
+    await assert.rejects(thief.fetch(), /no assignment or order of this certificate names the image/);
+  assert.equal(holder.sent, 0);
+});
+
+test('a node whose policy limits images takes none from other nodes', async (t) => {
+  const addNode = setUp(t);
+  const holder = await addNode('holder', { sends: layer });
+  const user = await addNode('user', { policy: { registries: ['docker.io'] } });
+  assert.deepEqual([await user.fetch(), holder.sent], [false, 0]);
+});

@@ -1,0 +1,144 @@
+// Has the image of a revision with `run.build` built, and records its id (ADR 32).
+// Guarantees: no instance starts on `run.image` alone. The builder is a node on which the service may run: one with its instances or its
+// data if there is any, and never another one while it has data. An order exists only while something waits for its result.
+import type { Node, Service, ServiceRevision, VolumeOrder } from '#model/core/generated.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
+import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { workloadOfService } from '#plan/grants/grants.ts';
+import type { Reserved } from '#plan/grants/reserved.ts';
+import { canSend, sendersOf } from '#plan/images/sources.ts';
+import { lacksArchitecture } from '#plan/placement/constraints.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import { refusedBy } from '#plan/placement/filters.ts';
+import { Placer } from '#plan/placement/placer.ts';
+import { type PlacementRequest, placementRequestOf } from '#plan/placement/request.ts';
+import { movesOf } from '#plan/volumes/move-record.ts';
+import type { InstanceSpec, RevisionSpec } from './spec.ts';
+import { mayWrite } from '#plan/volumes/placement.ts';
+
+/** A second node shows whether the first one is the cause of a failure. */
+const mostBuilders = 2;
+
+/** Returns why a service can't have `run.build`: no operator has seen the result, and its builder would gain the access on other nodes. */
+export function buildRefusal(service: Service, reserved: Reserved, spec?: RevisionSpec): Explained | undefined {
+  if (!(spec ?? service).run?.build) return undefined;
+  const [access] = workloadOfService(service, reserved, spec).access;
+  return access === undefined ? undefined : explain('build_refused', { service: service.name, access: access.slice(0, 1024) });
+}
+
+/** Checks whether a reason means that a build needs a user. */
+export function isBuildFailure(reason: string): boolean {
+  return reason === 'build_failed' || reason === 'build_refused';
+}
+
+/** Returns why a revision waits for its build, and orders that; undefined if it needs none, or if a node has the image. */
+export function buildWait(context: PlanContext, { imageDigest, revision, service, spec }: InstanceSpec): Explained | undefined {
+  if (!spec.run.build) return undefined;
+  const { builds, reserved, snapshot } = context;
+  const refusal = buildRefusal(service, reserved, spec);
+  if (refusal) return refusal;
+  const recorded = snapshot.tables.revisions.get(service.name)?.get(revision);
+  if (!recorded) return sendersOf(snapshot.tables, imageDigest).length > 0 ? undefined : explain('image_building', {});
+  if (sendersOf(snapshot.tables, recorded.record.built_image).length > 0) return undefined;
+  const build = builds.get(recorded.key) ?? advanceBuild(context, service, recorded);
+  builds.set(recorded.key, build);
+  return build.wait;
+}
+
+/** Deletes the orders of builds for which nothing in this plan has waited. */
+export function endBuilds(context: PlanContext): void {
+  const kept = new Set([...context.builds.values()].flatMap(({ orders }) => orders));
+  const ended = entriesOf(context.snapshot.tables.orders).filter(({ key, record }) => record.task === 'build' && !kept.has(key));
+  for (const entry of ended.sort((a, b) => (a.key < b.key ? -1 : 1)))
+    planAction(context, 'build_advance', entry.key, 'nothing waits for this build', [remove(entry)]);
+}
+
+function advanceBuild(context: PlanContext, service: Service, recorded: Entry<ServiceRevision>): { wait: Explained; orders: string[] } {
+  const { built_image: lost, image_architectures: architectures, revision, spec } = recorded.record;
+  const affinities = context.affinitiesOf(service);
+  const request = placementRequestOf(service, spec, { slot: 0, claims: context.disks, architectures, affinities });
+  const owner = `revision/${service.name}/${revision}`;
+  const entries = entriesOf(context.snapshot.tables.orders)
+    .filter(({ record }) => record.owner === owner && mayBuild(context, request, record.node_id))
+    .filter(({ record }) => lost === undefined || record.status?.image !== lost)
+    .sort((a, b) => a.createRevision - b.createRevision);
+  const [orders, tried] = [entries.map(({ key }) => key), entries.map(({ record }) => record)];
+  const open = tried.find(({ status }) => status?.image !== undefined) ?? tried.find(({ status }) => status?.problem === undefined);
+  if (open) return { wait: followOrder(context, recorded, open), orders };
+  const [failed] = tried.map(({ node_id: node, status }) => explain('build_failed', { node, problem: status?.problem ?? '' }));
+  if (failed && tried.length >= mostBuilders) return { wait: failed, orders };
+  const node = chooseBuilder(context, request, tried);
+  if (typeof node !== 'string') return { wait: failed ?? node, orders };
+  orderBuild(context, service, recorded.record, { node_id: node, owner });
+  return { wait: explain('image_building', { node }), orders };
+}
+
+function mayBuild(context: PlanContext, request: PlacementRequest, node: string): boolean {
+  const use = context.fleet().use(node);
+  if (!use || !canSend(use.node) || lacksArchitecture(use.node, request.architectures)) return false;
+  return refusedBy('service', use, { ...request, ignoresIntent: true }, 0) === undefined;
+}
+
+/** Returns the next node to build on, or why there is none. */
+function chooseBuilder(context: PlanContext, request: PlacementRequest, tried: readonly VolumeOrder[]): string | Explained {
+  const [{ tables }, { run, service }, fleet] = [context.snapshot, request, context.fleet()];
+  const isNew = (node: string): boolean => !tried.some(({ node_id: id }) => id === node);
+  const withData = [
+    ...movesOf(tables).flatMap(({ record }) => (record.service === service && !record.ended_at ? record.to : [])),
+    ...[...(tables.volumes.get(service)?.values() ?? [])].map(({ record }) => record.node_id),
+  ].sort();
+  const running = [...(tables.assignments.get(service)?.values() ?? [])].map(({ record }) => record.node_id).sort();
+  const own = [...running, ...withData].find((node) => isNew(node) && mayBuild(context, request, node));
+  if (own !== undefined) return own;
+  const place = (isAllowed: (node: Node) => boolean) => {
+    const uses = fleet.uses.filter(({ node }) => isNew(node.node_id) && isAllowed(node));
+    return new Placer({ ...fleet, uses }, request).place({ ...request, boundTo: mayWrite(run) ? withData[0] : undefined });
+  };
+  const placed = place(canSend);
+  if (placed.ok) return placed.use.view.id;
+  const closed = place(() => true);
+  if (!closed.ok) return closed.reason ?? explain('image_building', {});
+  return explain('build_failed', { node: closed.use.view.id, problem: 'no other node could get it, because agent_api is off there' });
+}
+
+function orderBuild(
+  context: PlanContext,
+  { name, stack }: Service,
+  known: ServiceRevision,
+  at: Pick<VolumeOrder, 'node_id' | 'owner'>,
+): void {
+  const { image_digest: base, revision, spec } = known;
+  // The script gets neither variables nor secrets of the service.
+  const { build, image, sandbox } = spec.run;
+  const run = { ...(image !== undefined && { image }), ...(build && { build }), ...(sandbox && { sandbox }) };
+  const app = {
+    service: name,
+    slot: 0,
+    revision,
+    run,
+    ...(stack !== undefined && { stack }),
+    ...(base !== undefined && { image_digest: base }),
+  };
+  const id = `build-${sha256Hex(`${context.snapshot.nonce}/${at.owner}`).slice(0, 16)}`;
+  const [key, record] = [context.key('volume-order', at.node_id, id), { ...at, order_id: id, task: 'build' as const, volumes: [], app }];
+  planAction(context, 'build_advance', key, `no node has the image of ${at.owner}`, [{ key, record, expect: 0 }]);
+}
+
+/** Records the result of an order once its node reports the image: before, the next plan would take it for lost. */
+function followOrder(context: PlanContext, recorded: Entry<ServiceRevision>, { node_id: node, status }: VolumeOrder): Explained {
+  const { image = '', output } = status ?? {};
+  const [builder, other] = [...context.snapshot.tables.nodes.values()].flatMap(({ record }) =>
+    record.images?.includes(image) ? record : [],
+  );
+  // No other node has a new image. By naming an existing one, the builder would get that from its nodes.
+  if (builder?.node_id === node && !other) {
+    const built = { built_image: image, built_on: node, ...(builder.arch !== undefined && { image_architectures: [builder.arch] }) };
+    planAction(context, 'build_advance', recorded.key, `${node} has built its image`, [
+      replace(recorded, { ...recorded.record, ...built }),
+    ]);
+  }
+  return explain('image_building', { node, output });
+}

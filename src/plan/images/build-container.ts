@@ -1,0 +1,39 @@
+// Describes the container in which a node runs the script of `run.build`. Pure.
+// Guarantees: it has no volume, variable or secret of its service, no capability that the service's own containers lack, and fixed limits.
+import { capabilitiesOf, dockerCapabilities, resolveRun } from '#model/apps/run.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
+import type { UnitSpec } from '#plan/core/unit.ts';
+
+export const buildLimits = { cpuMillicores: 1000, memoryBytes: 1024 ** 3, processes: 512, minutes: 30 };
+
+/** Returns the spec of a build. All builds of a node have the same name, so that each removes what a crash has left on their bridge. */
+export function buildSpecOf(
+  { image_digest: base, revision = '', run, service }: NonNullable<VolumeOrder['app']>,
+  { clusterId, network, nodeId }: { clusterId: string; nodeId: string; network: string },
+): UnitSpec {
+  const { cpuMillicores, memoryBytes, processes } = buildLimits;
+  const { sandbox } = resolveRun(run);
+  const name = `build-${sha256Hex(nodeId).slice(0, 16)}`;
+  return {
+    order: name,
+    labels: { cluster: clusterId, node: nodeId, service, instance: name, revision },
+    image: base ?? run.image ?? '',
+    // One stream keeps the order of its lines.
+    command: ['/bin/sh', '-ec', `exec 2>&1; ${run.build?.script}`],
+    args: [],
+    env: {},
+    user: '0',
+    volumes: [],
+    network,
+    cpuMillicores,
+    memoryBytes,
+    sandbox: {
+      capAdd: capabilitiesOf({ sandbox }).filter((one) => dockerCapabilities.includes(one)),
+      noNewPrivileges: sandbox.no_new_privileges,
+      pidsLimit: processes,
+      readOnlyRoot: false,
+    },
+    container: { attached: true },
+  };
+}

@@ -1,0 +1,43 @@
+// Decides from which nodes another one gets an image that no registry has: a pushed or a built one. Pure.
+// Guarantees: a node gets only an image that one of its assignments or orders names.
+import type { Node, VolumeOrder } from '#model/core/generated.ts';
+import { imagesOfOrder } from '#model/volumes/orders.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { isImageId } from './reference.ts';
+
+export type ImageSource = NonNullable<VolumeOrder['peer']>;
+
+/** Checks whether other nodes can call the agent of a node. */
+export function canSend(node: Node): boolean {
+  return node.api_port !== undefined && node.joined_from === undefined;
+}
+
+/** Returns the nodes that can send an image now. */
+export function sendersOf(tables: ClusterTables, image = ''): Node[] {
+  const nodes = isImageId(image) ? [...tables.nodes.values()].map(({ record }) => record) : [];
+  const senders = nodes.filter((node) => node.images?.includes(image) && tables.liveness.has(node.node_id) && canSend(node));
+  // A takeover keeps the id of the engine. With containerd's image store, no receiver could check the content against it.
+  const isTakenOver = (): boolean =>
+    [...tables.takeovers.values()].some(({ record }) => record.containers.some((one) => one.image === image));
+  return senders.length > 0 && isTakenOver() ? [] : senders;
+}
+
+/** Returns the senders that the placement of a service counts on. During an update none: no instance stops for an image that may not arrive. */
+export function sendersFor(tables: ClusterTables, service: string, image: string | undefined): Node[] {
+  const senders = sendersOf(tables, image);
+  const assignments = senders.length === 0 ? [] : [...(tables.assignments.get(service)?.values() ?? [])];
+  return assignments.some(({ record }) => record.desired === 'running' && record.run?.image !== image) ? [] : senders;
+}
+
+/** Returns the agents that may send an image to a node. */
+export function imageSourcesFor(tables: ClusterTables, image: string, receiver: string): ImageSource[] {
+  const assigned = [...tables.assignments.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.node_id === receiver));
+  const named = [
+    ...assigned.map(({ record }) => record.image_digest ?? record.run?.image),
+    ...[...(tables.orders.get(receiver)?.values() ?? [])].flatMap(({ record }) =>
+      imagesOfOrder(record).map((one) => one.image_digest ?? one.image),
+    ),
+  ];
+  const senders = named.includes(image) ? sendersOf(tables, image) : [];
+  return senders.flatMap(({ api_port = 0, ip, node_id }) => (node_id === receiver ? [] : { node_id, ip, api_port }));
+}

@@ -1,0 +1,17 @@
+// Finds the bridge on which a node builds images. It belongs to no service, so its rules let it call none. Pure.
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { networkOf } from '#plan/network/addresses/service-addresses.ts';
+import { isFilterPending } from './updates.ts';
+
+/** In place of a service, which can't have this name. */
+export const buildsService = '_builds';
+
+/** Returns the name of the bridge once it has its rules, or why it could not be created; undefined until then. */
+export function buildNetworkOf(snapshot: NodeSnapshot): { name: string } | { problem: string } | undefined {
+  const [key, network] = [`network/${buildsService}`, networkOf(snapshot, buildsService)];
+  // It may be about to be removed.
+  if (!snapshot.hasBuilds || snapshot.busy.has(key)) return undefined;
+  if (network) return isFilterPending(snapshot, network) ? undefined : { name: network.name };
+  const failed = snapshot.waits.get(key);
+  return failed && { problem: failed.message };
+}

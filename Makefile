@@ -88,7 +88,7 @@ test-vm: setup ## Run the tests that need Debian's own kernel, in qemu, as root
 coverage: setup build ## Run the unit tests and report their line coverage
 	node --test --test-reporter=spec --test-concurrency=3 $(COVERAGE) $(UNIT)
 
-soak: soak-properties soak-sim soak-mesh soak-chainfire ## Run all four soak targets, with new seeds, for several hours
+soak: soak-properties soak-sim soak-mesh soak-chainfire soak-availability ## Run all five soak targets, with new seeds, for several hours
 
 NEW_SEED := $$((RANDOM << 15 | RANDOM))
 
@@ -118,6 +118,10 @@ soak-chainfire: setup build ## Run long tests of the embedded store: hostile inp
 	KILLS=200 $(NODE_TEST) src/chainfire/kill.test.ts
 	SEED=$(SEED) RUNS=5000 $(NODE_TEST) src/chainfire/differential.real.test.ts
 	CHECK_PERF=1 $(NODE_TEST) src/chainfire/etcdctl.real.test.ts
+
+FAULTS ?= 40
+soak-availability: setup build ## Cause FAULTS random faults on three machines, while clients write to a replicated database
+	SEED=$(SEED) FAULTS=$(FAULTS) $(NODE_TEST) e2e/machines/availability-network.real.test.ts
 
 demo: build ## Run the demo on this machine alone, as any user, with nothing installed
 	node e2e/demo/dev.ts

@@ -4,6 +4,7 @@ import { compareWith, hashOf } from './against.ts';
 import { api } from './api/api.ts';
 import { chainfire } from './chainfire.ts';
 import { convergence } from './convergence.ts';
+import { databaseFailover } from './database-failover.ts';
 import { failover } from './failover.ts';
 import { floatingAddress } from './floating-address.ts';
 import { idle } from './idle.ts';
@@ -39,6 +40,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   convergence: () => convergence(values.trace),
   failover,
   'floating-address': floatingAddress,
+  'database-failover': databaseFailover,
   rolling,
   move,
   backup,

@@ -22,14 +22,14 @@ const meta = { cluster_id: 'demo', created_at: '2026-11-01T00:00:00Z', mesh_acce
 
 type Cluster = Awaited<ReturnType<typeof startCluster>>;
 
-/** A cluster as `install` leaves it. The operator works on node-1. The labels are those that examples/patroni asks for. */
+/** A cluster as `install` leaves it. The operator works on node-1. */
 async function startCluster(environment = 'prod') {
   const context = opContext();
   await putAs(context, keyOf('demo', 'cluster'), { ...meta, environment });
   const agents = new MemoryAgents();
   for (const number of ['1', '2', '3']) {
     const id = `node-${number}`;
-    const node = { node_id: id, ip: `10.0.0.1${number}`, roles: ['worker', 'ingress'], labels: { pg: number } };
+    const node = { node_id: id, ip: `10.0.0.1${number}`, roles: ['worker', 'ingress'] };
     const reported = { machine_id: number.repeat(32), api_port: 9102, last_heartbeat: meta.created_at, images: [imageId] };
     await putAs(context, keyOf('demo', 'node', id), { ...node, ...reported });
     await putAlive(context, id);
@@ -59,7 +59,7 @@ async function apply(cluster: Cluster, ...documents: object[]): Promise<string[]
 /** Returns the warnings of `stack deploy`. `text`: that of the only file, if it is not on the disk. */
 async function deploy(cluster: Cluster, stack: string, paths: readonly string[], text?: string): Promise<string[]> {
   const request = { names: paths.map((path) => basename(path)), directory: dirname(paths[0] ?? ''), env_files: [], profiles: [] };
-  const variables = new Map(['PASSWORD', 'ADMIN_PASSWORD', 'REPLICATION_PASSWORD'].map((name) => [name, 'a password']));
+  const variables = new Map([['PASSWORD', 'a password']]);
   const readFile: typeof readLocal = (path) => (text !== undefined && path === paths[0] ? { kind: 'file', text } : readLocal(path));
   const { builds, bundle, images } = packBundle(request, { home: '/home/anna', variables, read: readFile }, stack);
   const built = Object.fromEntries(builds.map(({ image }) => [image, imageId]));

@@ -1,5 +1,6 @@
-// The task `outdate`: marks copies that are no longer the current ones, and deletes them at the time that a person has set.
-// Guarantees: deletes only named volumes that still have the mark `outdated` of the order that the controller names.
+// The task `outdate`: marks copies that are no longer the current ones or sets them aside, and deletes them at the time that a person has set.
+// Guarantees: deletes only named volumes that still have the mark `outdated` of the order that the controller names, or that
+// it has emptied by setting their files aside.
 import type { OrderHandler } from '#agent/volumes/orders/handler.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { Marks } from '#agent/volumes/orders/marks.ts';
@@ -8,7 +9,18 @@ import { isSameCopy } from '#plan/volumes/copy-ids.ts';
 
 export function outdateHandler(copies: Copies, marks: Marks, findCopy: FindCopy): OrderHandler {
   return {
-    run: async ({ order: { marked_by: markedBy, order_id: id, step, volumes } }) => {
+    run: async (run) => {
+      const { marked_by: markedBy, order_id: id, step, volumes } = run.order;
+      if (step === 'commit') {
+        for (const volume of volumes) {
+          await copies.checkOwn(volume);
+          await marks.set({ source: volume.source, state: 'outdated', order: id });
+          await copies.unused(run, [volume]);
+          await copies.setAside(volume, id);
+          await copies.remove(volume.source);
+        }
+        return undefined;
+      }
       if (step === 'mark') {
         for (const { copy, source } of volumes) {
           // A machine that returns with a new disk has nothing to lose. A disk that is not mounted may have the copy.

@@ -11,7 +11,7 @@
 // the kernel are read-only, except those of the network.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
@@ -215,6 +215,16 @@ export class Machine extends Shell {
 
   reconnect(): Promise<void> {
     return this.#onSwitch('set', this.running.port, 'up');
+  }
+
+  /** Pauses the machine as a hypervisor does: no process runs, and no packet gets a response. Returns a function that resumes it. */
+  async freeze(): Promise<() => Promise<void>> {
+    const files = this.running.cgroups.split('\n').flatMap((group) => [join(group, 'freezer.state'), join(group, 'cgroup.freeze')]);
+    const file = files.find(existsSync) ?? '';
+    const [frozen, thawed] = file.endsWith('state') ? ['FROZEN', 'THAWED'] : ['1', '0'];
+    writeFileSync(file, frozen);
+    await this.disconnect();
+    return () => this.reconnect().then(() => writeFileSync(file, thawed));
   }
 
   /** Makes the cable slow and lossy. Returns a function that repairs it: call that before the machine goes off. */

@@ -84,6 +84,7 @@ export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 export { startDatabaseRotation } from './databases/rotate.ts';
 export { allowDatabases, createDatabaseServer, listDatabases } from './databases/servers.ts';
 export { startDatabaseUpgrade } from './databases/upgrade.ts';
+export { listSinglePoints } from './explain/doctor/single-points.ts';
 export { cancelDatabaseChange, waitDatabaseChange } from './databases/change.ts';
 
 // Nodes and certificates

@@ -333,7 +333,9 @@ export class DockerEngine implements ContainerEngine {
     const unit = unitOf(found, needsHost ? await host() : [], this.#oomKills.get(id));
     this.#ours.add(id);
     this.#last.set(id, unit);
-    const untilMs = this.#options.isPodman && unit.health ? this.#clock.monotonic() + podmanHealthMs : Infinity;
+    // No event announces another note.
+    const keptMs = this.#options.isPodman && unit.health ? podmanHealthMs : unit.health?.note === undefined ? Infinity : 10_000;
+    const untilMs = this.#clock.monotonic() + keptMs;
     if (this.#live && before === this.#changes) this.#remembered.set(id, { state: found.State.Status, unit, untilMs });
     return unit;
   }

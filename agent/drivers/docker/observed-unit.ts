@@ -44,11 +44,13 @@ function healthOf({ State, Config }: Docker.ContainerInspectInfo): UnitHealth | 
   // The engine keeps the results of previous starts.
   const failed = last && last.ExitCode !== 0 && Date.parse(last.Start) >= Date.parse(StartedAt);
   const timeoutMs = (Config.Healthcheck?.Timeout ?? 0) / nanosPerMs || defaultMs;
+  const [, note] = (last?.ExitCode === 0 && /^note: ([ -~]{1,60})/.exec(last.Output)) || [];
   const command = state === 'starting' ? lateCommandOf(Config) : undefined;
   return {
     state,
     failures: health.FailingStreak,
     ...(failed && { failure: failureOf(last, timeoutMs) }),
+    ...(note !== undefined && { note }),
     ...(command && { late: { command, timeoutMs } }),
   };
 }

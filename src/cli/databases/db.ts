@@ -17,6 +17,7 @@ import { printWritten } from '#cli/output/written.ts';
 import { finishWrite } from '#cli/records/apply.ts';
 import { attach, type Streams, terminalOf } from '#cli/apps/debug.ts';
 import type { RequestedChange } from '#ops/databases/change.ts';
+import { describeSinglePoints } from '#cli/output/single-points.ts';
 
 export function addDatabaseCommands(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const db = program.command('db').description('run database servers, on which apps get databases of their own');
@@ -25,21 +26,26 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       'create a server from IMAGE: postgres (also pgvector or PostGIS), mariadb, valkey or redis, with a version such as postgres:17',
     )
     .option('--stack <stack>', 'create it in this stack, as STACK-NAME')
-    .option('--cpu <millicores>', 'its CPU, in thousandths of a core', positiveNumber, 1000)
-    .option('--memory <MiB>', 'its memory', positiveNumber, 1024)
+    .option('--cpu <millicores>', 'its CPU, in thousandths of a core; default: 1000', positiveNumber)
+    .option('--memory <MiB>', 'its memory; default: 1024', positiveNumber)
     .option('--volume <name>', 'the volume of its data; default: NAME-data')
+    .option('--replicas <count>', 'run PostgreSQL on 3 or 5 nodes, with failover; also for a server that exists', positiveNumber)
     .addOption(waitFlag())
-    .run(async (context, image, name, { cpu, memory, stack, volume, wait }) => {
-      const resources = { cpu_millicores: cpu, memory_bytes: memory * 1024 * 1024 };
-      const written = await context.ops.createDatabaseServer({ image, name, stack, resources, volume });
+    .run(async (context, image, name, { cpu, memory, replicas, stack, volume, wait }) => {
+      const resources = { ...(cpu && { cpu_millicores: cpu }), ...(memory && { memory_bytes: memory * 1024 * 1024 }) };
+      const written = await context.ops.createDatabaseServer({ image, name, stack, resources, volume, replicas });
       printWritten(context, written);
-      return finishWrite(context, written, wait);
+      const code = await finishWrite(context, written, wait);
+      if (replicas && code === exitCodes.done)
+        progressContext(context).terminal.out(describeSinglePoints(await context.ops.listSinglePoints()));
+      return code;
     });
   db.command('list')
     .description('list the servers, their databases, and the services that use them')
     .run(async (context) => {
       printResult(context, await context.ops.listDatabases(), (servers) => {
         context.terminal.out(tableOf(servers, context.terminal.colour));
+        if (servers.some(({ members }) => members?.length)) context.terminal.out(`\n${membersTableOf(servers, context.terminal.colour)}`);
         for (const { allowed_stacks: stacks, server } of servers)
           if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
         for (const { change, problem: text = change, server } of servers)
@@ -56,7 +62,10 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         throw new PhotonError('not_found', engine ? `${name} has no database ${database}` : `there is no database server ${name}`, {
           next: 'To list them: photoncloud-ctl db list',
         });
-      const [instance] = await context.ops.findRunningInstances({ subject: name });
+      const primary = server.members?.find(({ role }) => role === 'primary');
+      if (server.members && !primary)
+        throw new PhotonError('not_found', `${name} has no primary`, { next: `To see why: photoncloud-ctl why ${name}` });
+      const [instance] = await context.ops.findRunningInstances({ subject: primary ? `${name}/${primary.instance_id}` : name });
       const exec = { env: [`DATABASE=${database ?? ''}`], detach: false };
       return attach(context, instance, { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) }, streams);
     });
@@ -139,4 +148,11 @@ function tableOf(servers: readonly ListedServer[], colour: boolean): string {
     ]),
   );
   return renderTable(['SERVER', 'IMAGE', 'STATE', 'DATABASE', 'SERVICES'], rows, colour);
+}
+
+function membersTableOf(servers: readonly ListedServer[], colour: boolean): string {
+  const rows = servers.flatMap(({ members = [] }) =>
+    members.map((one) => [one.instance_id, one.node_id, one.state, one.role ?? '', one.note ?? '']),
+  );
+  return renderTable(['MEMBER', 'NODE', 'STATE', 'ROLE', 'NOTE'], rows, colour);
 }

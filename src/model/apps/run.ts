@@ -135,7 +135,22 @@ export function resolveRun(run: t.Run): ResolvedRun {
     ...(run.secrets?.length && { secrets: resolveSecrets(run.secrets) }),
     ...(run.user !== undefined && { user: run.user }),
     volumes: (run.volumes ?? []).map(
-      ({ content, external, file, local, must_exist, origin, per_slot, pool, read_only, relabel, size_bytes, source, target }) => ({
+      ({
+        content,
+        external,
+        file,
+        local,
+        must_exist,
+        origin,
+        per_slot,
+        pool,
+        read_only,
+        relabel,
+        replicated,
+        size_bytes,
+        source,
+        target,
+      }) => ({
         source,
         target,
         read_only: read_only ?? false,
@@ -145,6 +160,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
         ...(relabel && { relabel }),
         ...(file && { file }),
         ...(per_slot && { per_slot }),
+        ...(replicated && { replicated }),
         ...(pool && { pool }),
         ...(size_bytes && { size_bytes }),
         ...(origin && { origin }),

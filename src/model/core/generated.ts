@@ -268,6 +268,13 @@ export type ListeningPorts = Port[];
  */
 export type SecretVersions = SecretVersion[];
 /**
+ * The text after `note: `, if the output of its passing health check begins with that, such as the lag of a standby. Observed by the agent, about every 30 seconds.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "health_note".
+ */
+export type HealthNote = string;
+/**
  * Its container has volumes of `run.image_volumes`, so it ends before its successor starts. Observed by the agent.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -371,7 +378,7 @@ export type Timestamp = string;
  */
 export type Arch = string;
 /**
- * The step of a task that has several. `send`: `prepare`, `copy`, `final`, then `commit` or `abort`. `receive` and `revert`: `prepare`, then `commit` or `abort`. `outdate`: `mark` or `delete`. `backup`: none; with a stop `prepare`, `final`, `delete`. `restore`: `prepare`, then `commit` or `abort`.
+ * The step of a task that has several. `send`: `prepare`, `copy`, `final`, then `commit` or `abort`. `receive` and `revert`: `prepare`, then `commit` or `abort`. `outdate`: `mark`, `delete`, or `commit`, which sets the copies aside. `backup`: none; with a stop `prepare`, `final`, `delete`. `restore`: `prepare`, then `commit` or `abort`.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "order_step".
@@ -789,6 +796,10 @@ export interface Assignment {
    * Slot of the service.
    */
   slot?: number;
+  /**
+   * No other slot had a copy of its replicated volume when it was created. The app gets the id of the instance in `PHOTONCLOUD_SEED`.
+   */
+  is_seed?: boolean;
   revision?: RevisionId;
   /**
    * False: another program starts the app; the agent only runs its sidecar and probe. `host_access` then lists what needs a grant beyond the registration.
@@ -1041,6 +1052,10 @@ export interface Run {
      * Each slot has a named volume of its own: slot 0 has `source`, slot 1 `source.slot-1`, and so on.
      */
     per_slot?: boolean;
+    /**
+     * The instances replicate this data themselves; needs `per_slot` and `subsets`. A drain does not copy it, and only slot 0 is backed up. While an instance is ready in the first subset, a slot whose copy is missing, lost or drained starts empty. The instance that begins the data gets `PHOTONCLOUD_SEED`.
+     */
+    replicated?: boolean;
     /**
      * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
      */
@@ -3389,6 +3404,7 @@ export interface InstanceReport {
    */
   subset?: string;
   secret_versions?: SecretVersions;
+  health_note?: HealthNote;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies1;
   written_volumes?: WrittenVolumes;
@@ -5053,6 +5069,10 @@ export interface Run1 {
      */
     per_slot?: boolean;
     /**
+     * The instances replicate this data themselves; needs `per_slot` and `subsets`. A drain does not copy it, and only slot 0 is backed up. While an instance is ready in the first subset, a slot whose copy is missing, lost or drained starts empty. The instance that begins the data gets `PHOTONCLOUD_SEED`.
+     */
+    replicated?: boolean;
+    /**
      * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
      */
     pool?: string;
@@ -5725,6 +5745,7 @@ export interface ServiceInstance {
    */
   subset?: string;
   secret_versions?: SecretVersions;
+  health_note?: HealthNote;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies1;
   written_volumes?: WrittenVolumes;

@@ -37,6 +37,7 @@ import { checkNode } from '#model/nodes/rules.ts';
 import { checkConstraints, checkGlobal } from '#model/placement/rules.ts';
 import { checkStack } from '#model/stacks/rules.ts';
 import { resolveSchema, schemaOf } from './schema.ts';
+import { checkReplicated } from '#model/volumes/rules.ts';
 
 const routeFields = Object.keys(resolveSchema(schemaOf('service').properties?.['routes']?.items ?? {}).properties ?? {});
 
@@ -88,6 +89,7 @@ function checkService(service: Service, refuse: Refuse): void {
   checkSubsets(service, refuse);
   if (service.run) checkRun(service.run, service, refuse);
   checkUpdate(service, refuse);
+  checkReplicated(service, refuse);
   checkManagedOnly(service, refuse);
   checkHealth(service, refuse);
   checkRoutes(service, refuse);

@@ -11,6 +11,11 @@ export function hasCommonVolume(run: Pick<t.Run, 'volumes'> | undefined): boolea
   return dataVolumes(run).some(({ per_slot: isOwn }) => !isOwn);
 }
 
+/** Returns the volume whose data the instances replicate themselves. */
+export function replicatedVolumeOf(run: Pick<t.Run, 'volumes'> | undefined): NonNullable<t.Run['volumes']>[number] | undefined {
+  return run?.volumes?.find(({ replicated }) => replicated);
+}
+
 /** The end of the name of a volume that belongs to one slot. */
 export const slotSuffix = /\.slot-\d+$/;
 

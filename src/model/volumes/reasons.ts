@@ -57,6 +57,32 @@ export const volumeReasons = {
     'critical',
   ),
   data_lost: fact({}, () => 'its data was on a deleted node'),
+  // Data that the instances replicate themselves.
+  member_waits: row(
+    { problem: 'text' },
+    ({ problem }) => `it waits for ${problem}`,
+    ({ service }) => `if that lasts, see the output of the other members: photoncloud-ctl logs ${service}`,
+  ),
+  member_needed: row(
+    { instance: 'text' },
+    ({ instance }) => `${instance} stays until the other members are ready`,
+    'repair the other members, or uncordon their nodes',
+  ),
+  /** `problem`: the state of the node. */
+  member_absent: row(
+    { node: 'text', problem: 'text' },
+    ({ node, problem }) => `its copy is on node ${node}, which ${problem}; the other members continue`,
+    'bring the node back, or add a node on which the member is rebuilt',
+  ),
+  /** `volume`: the service and slot. */
+  member_lost: row(
+    { node: 'text', volume: 'text' },
+    ({ node }) => `its copy is on node ${node}, which is failed, and no other member is a ready primary`,
+    (_, { volume }) =>
+      `repair the node; or make sure that the lost machines are off, and release all slots but one, which may lack the last writes: ${releaseVolumeCommand(volume)}`,
+    'critical',
+  ),
+  member_rebuilt: fact({}, () => 'a member starts empty, and clones the primary'),
   // Copies.
   /** `state`: of the mark. */
   copy_marked: row(

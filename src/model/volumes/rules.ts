@@ -1,7 +1,7 @@
 // Rules for each entry of `run.volumes`.
-import { slotSuffix } from './mounts.ts';
+import { dataVolumes, replicatedVolumeOf, slotSuffix } from './mounts.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import type { Run } from '#model/core/generated.ts';
+import type { Run, Service } from '#model/core/generated.ts';
 import { isRuntimePath } from '#model/core/path.ts';
 import { type Refuse, show } from '#model/core/problem.ts';
 
@@ -43,4 +43,18 @@ export function checkVolumes(run: Run, refuse: Refuse): void {
       `must be an absolute path or the name of a volume; found ${show(volume.source)}`,
     );
   }
+}
+
+/** A job may mount the volume as its service does. */
+export function checkReplicated({ kind, recover, run, subsets }: Service, refuse: Refuse): void {
+  const volume = replicatedVolumeOf(run);
+  if (!volume || kind === 'job') return;
+  const needs = {
+    'per_slot, and a volume that is local and writable': volume.per_slot && dataVolumes(run).includes(volume),
+    'subsets, of which the first has the primary': subsets,
+    'a service without other data, as a slot may start empty': dataVolumes(run).length === 1 && run?.image_volumes === undefined,
+    'a service without recover, which would replace newer data by a backup': !recover,
+  };
+  const [lack] = Object.entries(needs).find(([, holds]) => !holds) ?? [];
+  if (lack) refuse(`$.run.volumes[${run?.volumes?.indexOf(volume)}].replicated`, true, 'replicated', `needs ${lack}`);
 }

@@ -350,3 +350,50 @@ test('a new compose service gets a warning only if its stack has an unused datab
   assert.match(await deploy({ site: unnamed, blog: unnamed }), /shop-site gets a new, empty database.* app_shop_web stays/);
   assert.doesNotMatch(await deploy({ site: unnamed, blog: unnamed }), /empty database/);
 });
+
+async function withNodes(context: TestOpContext, count: number): Promise<TestOpContext> {
+  for (let at = 1; at <= count; at++) await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
+  return context;
+}
+const replicate = (context: TestOpContext, replicas = 3, image = 'postgres:17') =>
+  ops.createDatabaseServer(context, { image, name: server, resources: {}, replicas });
+
+test('replicas keep the volume, password and resources of a server, and no member can be removed', async () => {
+  const context = await withNodes(await start(), 5);
+  const password = await show(context, 'database.main.admin');
+  await replicate(context);
+  const { replicas, resources: kept, run } = await read(context, server);
+  assert.deepEqual([replicas, kept, run?.volumes?.[0]?.source], [3, resources, 'main-data']);
+  assert.equal(await show(context, 'database.main.admin'), password);
+  assert.deepEqual(new Set((await replicate(context)).map(({ action }) => action)), new Set(['unchanged']));
+  await replicate(context, 5);
+  for (const count of [0, 1, 3]) await assert.rejects(ops.scaleServices(context, { replicas: { main: count } }), /none can be removed/);
+});
+
+test('replicas are refused with the reason, and nothing is written', async () => {
+  const context = await withNodes(await start(), 3);
+  await assert.rejects(replicate(context, 2), /must be 3 or 5/);
+  await assert.rejects(replicate(context, 5), /the cluster has 3/);
+  await assert.rejects(replicate(context, 3, 'postgres:18'), /exists already, with postgres:17/);
+  for (const [image, why] of [
+    ['mariadb:11', /only PostgreSQL has failover/],
+    ['redis:7', /only PostgreSQL has failover/],
+    ['postgres:17-alpine', /Alpine/],
+  ] as const)
+    await assert.rejects(ops.createDatabaseServer(context, { image, name: 'other', resources, replicas: 3 }), why);
+  await edit(context, server, { run: { ...(await read(context, server)).run, args: ['-c', 'fsync=off'] } });
+  await assert.rejects(replicate(context), /its own command, args/);
+  assert.deepEqual(
+    (await readRecords(context, 'service')).map(({ name, replicas }) => [name, replicas]),
+    [[server, undefined]],
+  );
+});
+
+test('a deleted server with replicas cannot return as a single one, whose copy may be outdated', async () => {
+  const context = await withNodes(await start(), 3);
+  const volume = { service: 'old', slot: '2', node_id: 'n2', sources: ['old-data.slot-2'], created_at: time };
+  await putAs(context, keyOf('demo', 'volume', 'old', '2'), volume);
+  const input = { image: 'postgres:17', name: 'old', resources };
+  await assert.rejects(ops.createDatabaseServer(context, input), /had more members/);
+  await ops.createDatabaseServer(context, { ...input, replicas: 3 });
+});

@@ -1,18 +1,19 @@
 // Creates and lists database servers, and opens them to stacks.
 // Guarantees: a server that is created again finds its data and its passwords.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Resources } from '#model/core/generated.ts';
+import type { Resources, Service, ServiceInstance } from '#model/core/generated.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
-import { manifestOf } from '#ops/write/manifest.ts';
+import { type Manifest, manifestOf } from '#ops/write/manifest.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Changed, changeRecord, hasSecret, readValid, validated } from '#ops/store/change.ts';
-import { checkExists, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { checkExists, type Found, listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import {
   adminSecretOf,
   allowedStacksOf,
+  consumersOfDatabase,
   databasesOn,
   jobNameOf,
   loginsSecretOf,
@@ -22,12 +23,17 @@ import {
   type Server,
   serverOf,
   sqlNameOf,
-  consumersOfDatabase,
   withAllowedStack,
 } from '#plan/databases/records.ts';
-import { changeFailure, describeChange } from '#plan/databases/change.ts';
+import { changeFailure, describeChange, explainChange } from '#plan/databases/change.ts';
 import { newPassword } from './provide.ts';
-import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
+import { keyIdsOf, modRevisionOf, recordIn } from '#plan/core/entries.ts';
+import { memberCounts, whyNoReplicas, withReplicas } from '#plan/databases/replicas.ts';
+import { replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
+import { subsetOf } from '#plan/core/observed-instance.ts';
+import { replicasOf } from '#model/apps/defaults.ts';
+import { intentOf } from '#model/nodes/defaults.ts';
+import { allows } from '#plan/placement/constraints.ts';
 
 /** The input of `createDatabaseServer`. */
 export interface ServerInput {
@@ -35,9 +41,12 @@ export interface ServerInput {
   /** With `stack`, the service is `STACK-NAME`. */
   name: string;
   stack?: string | undefined;
+  /** Default: one CPU and 1 GiB, or what the server has. */
   resources: Resources;
   /** Default: `NAME-data`. */
   volume?: string | undefined;
+  /** The number of members of a PostgreSQL server with failover: 3 or 5. The server may exist. */
+  replicas?: number | undefined;
 }
 
 /** Adds the namespace to `valkey:TAG`: Valkey has no image without one. */
@@ -50,29 +59,40 @@ export function unknownImage(image: string): PhotonError {
 }
 
 /**
- * Creates a database server. Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`.
+ * Creates a database server, or gives one replicas. Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`.
  * @role deployer for stacks, changes
  */
 export async function createDatabaseServer(
   context: SecretsContext,
-  { image, resources, stack, volume, ...input }: ServerInput,
+  { image, replicas, resources, stack, volume, ...input }: ServerInput,
 ): Promise<Written[]> {
   const name = stack === undefined ? input.name : `${stack}-${input.name}`;
-  const server = newServer({ name, ...(stack !== undefined && { stack }) }, wholeImage(image), resources, volume);
+  const server = newServer({ name, ...(stack !== undefined && { stack }) }, wholeImage(image), { ...usualResources, ...resources }, volume);
   if (!server) throw unknownImage(image);
   if (name.length > longestServerName)
     throw new PhotonError('invalid_argument', `the name ${name} is too long`, { expected: `at most ${longestServerName} characters` });
   const where = `service/${name}`;
   validated('service', server.service);
   await checkExists(context);
-  if (await readOne(context, 'service', [name]))
-    throw new PhotonError('already_exists', 'exists already', { where, next: 'To change its version: photoncloud-ctl db upgrade' });
-  if (volume === undefined) await refuseOtherData(context, server);
-  const values: [SecretId, string][] = [[adminSecretOf(server.service), newPassword(context)]];
+  const found = await readOne(context, 'service', [name]);
+  const existing = serverOf(recordIn(found));
+  const hasVolume = volume === undefined || existing?.service.run?.volumes?.some(({ source }) => source === volume);
+  if (found && (replicas === undefined || existing?.image !== server.image || existing.service.stack !== stack || !hasVolume))
+    throw new PhotonError('already_exists', `exists already${existing ? `, with ${existing.image}` : ''}`, {
+      where,
+      next: 'To change its version: photoncloud-ctl db upgrade',
+    });
+  if (!found) await refuseOtherData(context, server, volume === undefined, replicas);
+  const base = existing
+    ? { ...existing, service: { ...existing.service, resources: { ...existing.service.resources, ...resources } } }
+    : server;
+  const manifests = [
+    replicas === undefined ? manifestOf(context, server.service, where) : await replicated(context, base, replicas, found),
+  ];
+  const values: [SecretId, string][] = found ? [] : [[adminSecretOf(server.service), newPassword(context)]];
   if (server.engine.isSingle) values.push([loginsSecretOf(server), newLogin(server, undefined, newPassword(context))]);
   const known = await Promise.all(values.map(([id]) => hasSecret(context, id)));
   const contents = values.filter((_one, at) => !known[at]).map(([id, value]) => ({ ...id, value: Buffer.from(value) }));
-  const manifests = [manifestOf(context, server.service, where)];
   const written = await withSecrets(context, async (secrets) =>
     writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
   );
@@ -81,10 +101,42 @@ export async function createDatabaseServer(
   return written.map((one) => (one.kind === 'service' ? { ...one, notes: [...(one.notes ?? []), note] } : one));
 }
 
-/** Throws if a deleted server has its data in another volume: after an upgrade, the first volume has outdated data. */
-async function refuseOtherData(context: OpContext, { service: { name, run } }: Server): Promise<void> {
-  const { sources = [] } = (await readRecord(context, 'volume', [name, '0'])) ?? {};
-  if (sources.every((source) => source === run?.volumes?.[0]?.source)) return;
+const usualResources: Resources = { cpu_millicores: 1000, memory_bytes: 1024 * 1024 * 1024 };
+
+/** Returns the record of a server with replicas, or throws why it can have none. */
+async function replicated(context: OpContext, server: Server, replicas: number, found: Found | undefined): Promise<Manifest> {
+  const { name, placement = {}, stopped } = server.service;
+  const where = `service/${name}`;
+  // A deployer of a stack sees no nodes.
+  const nodes = context.stacks
+    ? replicas
+    : (await readRecords(context, 'node')).filter((node) => intentOf(node) === 'active' && allows(placement, node)).length;
+  const change = await readRecord(context, 'database-change', [name]);
+  const problems = [
+    whyNoReplicas(server),
+    !memberCounts.includes(replicas) && `--replicas must be ${memberCounts.join(' or ')}`,
+    nodes < replicas &&
+      `each member needs a node of its own, and the cluster has ${nodes} on which it may run. To add some: photoncloud-ctl node add`,
+    change && change.outcome === undefined && explainChange(change).message,
+    stopped && 'it is stopped. Start it first',
+  ];
+  const problem = problems.find((one) => typeof one === 'string');
+  if (problem) throw new PhotonError('invalid_argument', `could not give it replicas: ${problem}; nothing was written`, { where });
+  return { ...manifestOf(context, withReplicas(server, replicas), where), ...(found && { readAt: modRevisionOf(found), isStored: true }) };
+}
+
+/** Throws if a deleted server had more members, or has its data in another volume: after an upgrade, the first volume has outdated data. */
+async function refuseOtherData(context: OpContext, { service: { name, run } }: Server, isDefault: boolean, replicas = 1): Promise<void> {
+  const records = await readRecords(context, 'volume', [name]);
+  const own = run?.volumes?.[0]?.source ?? '';
+  const slots = records.flatMap(({ slot, sources }) => (sources.includes(volumeOfSlot(own, Number(slot))) ? Number(slot) : []));
+  if (slots.some((slot) => slot >= replicas))
+    throw new PhotonError('invalid_argument', 'a deleted server of this name had more members; nothing was written', {
+      where: `service/${name}`,
+      next: `Choose another name, or continue with its data: --replicas ${memberCounts.find((count) => count > Math.max(...slots))}`,
+    });
+  const { sources = [] } = records.find(({ slot }) => slot === '0') ?? {};
+  if (!isDefault || sources.every((source) => source === own)) return;
   throw new PhotonError('invalid_argument', `a deleted service of this name has data in ${sources.join(', ')}; nothing was written`, {
     where: `service/${name}`,
     next: 'Choose another name, or name the volume with the current data: --volume NAME',
@@ -116,10 +168,20 @@ export async function allowDatabases(
   return changeRecord(context, 'service', [service.name], (current) => withAllowedStack(current, stack, allow));
 }
 
+export interface ListedMember extends Pick<ServiceInstance, 'instance_id' | 'node_id' | 'state'> {
+  /** `primary` or `standby`. */
+  role?: string;
+  /** The lag of a standby. */
+  note?: string;
+}
+
 export interface ListedServer {
   server: string;
   image: string;
-  state: 'ready' | 'not ready' | 'stopped' | 'upgrading';
+  /** `degraded`: it has a primary, and not all of its members are ready. */
+  state: 'ready' | 'degraded' | 'not ready' | 'stopped' | 'upgrading';
+  /** Of a server with replicas, by slot. */
+  members?: ListedMember[];
   /** Why its last upgrade or rotation has failed. */
   problem?: string;
   /** Its upgrade or rotation that is under way, or has succeeded within the last day. */
@@ -139,28 +201,43 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
     readRecords(context, 'database-change'),
   ]);
   const statuses = new Map(found.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
-  return services
-    .flatMap((one) => serverOf(one) ?? [])
-    .map(({ image, service }) => {
-      const isReady = (statuses.get(service.name)?.ready ?? 0) > 0;
-      const change = changes.find((one) => one.service === service.name);
-      const usual = service.stopped ? 'stopped' : isReady ? 'ready' : 'not ready';
-      const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
-      const problem = change && changeFailure(change, context.clock.now())?.message;
-      const text = change && describeChange(change, context.clock.now());
-      const databases = databasesOn(service, services).map((one) => ({
-        database: sqlNameOf(one),
-        job: jobNameOf(one),
-        services: consumersOfDatabase(one, services).map(({ name }) => name),
-      }));
-      return {
-        server: service.name,
-        image,
-        state,
-        ...(problem !== undefined && { problem }),
-        ...(text !== undefined && { change: text }),
-        allowed_stacks: allowedStacksOf(service),
-        databases,
-      };
+  const servers = services.flatMap((one) => serverOf(one) ?? []);
+  const allMembers = await Promise.all(servers.map(({ service }) => membersOf(context, service)));
+  return servers.map(({ image, service }, at) => {
+    const [members, ready] = [allMembers[at], statuses.get(service.name)?.ready ?? 0];
+    const isReady = ready > 0 && (members?.some(({ role }) => role === 'primary') ?? true);
+    const change = changes.find((one) => one.service === service.name);
+    const usual = service.stopped ? 'stopped' : !isReady ? 'not ready' : members && ready < replicasOf(service) ? 'degraded' : 'ready';
+    const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
+    const problem = change && changeFailure(change, context.clock.now())?.message;
+    const text = change && describeChange(change, context.clock.now());
+    const databases = databasesOn(service, services).map((one) => ({
+      database: sqlNameOf(one),
+      job: jobNameOf(one),
+      services: consumersOfDatabase(one, services).map(({ name }) => name),
+    }));
+    return {
+      server: service.name,
+      image,
+      state,
+      ...(members && { members }),
+      ...(problem !== undefined && { problem }),
+      ...(text !== undefined && { change: text }),
+      allowed_stacks: allowedStacksOf(service),
+      databases,
+    };
+  });
+}
+
+/** Returns the members of a server; undefined if it has no replicas, or its single instance still runs. */
+async function membersOf(context: OpContext, { name, run }: Service): Promise<ListedMember[] | undefined> {
+  if (!replicatedVolumeOf(run)) return undefined;
+  const instances = await readRecords(context, 'instance', [name]);
+  if (instances.length === 1 && instances[0]?.state === 'ready' && !instances[0].extra_ports) return undefined;
+  return instances
+    .sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0))
+    .map((one) => {
+      const [role, note] = [subsetOf(one), one.state === 'ready' ? one.health_note : undefined];
+      return { instance_id: one.instance_id, node_id: one.node_id, state: one.state, ...(role && { role }), ...(note && { note }) };
     });
 }

@@ -10,6 +10,8 @@ import { planDatabaseUpgrade, upgradeOf } from '#plan/databases/upgrade.ts';
 import { readServer, unknownImage, wholeImage } from './servers.ts';
 import { writeJobs } from './steps.ts';
 import { readLastChange, requestChange } from './change.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { whyNoReplicas } from '#plan/databases/replicas.ts';
 
 /** The result of `startDatabaseUpgrade`. */
 export interface StartedUpgrade {
@@ -54,6 +56,8 @@ async function writeUpgradeJobs(context: OpContext, from: Server, image: string,
   if (to.engine !== from.engine) throw refusal('they are different programs');
   const difference = to.version.map((part, at) => part - (from.version[at] ?? part)).find((one) => one !== 0) ?? 0;
   if (difference < 0) throw refusal('an older version cannot load the data of a newer one');
+  const obstacle = replicatedVolumeOf(run) && whyNoReplicas(to);
+  if (obstacle) throw refusal(obstacle);
   const start = stack === undefined ? editCommand('service', name) : `photoncloud-ctl stack start ${stack}`;
   if (stopped) throw refusal(`it is stopped. Start it first: ${start}`);
   const node = (await readRecord(context, 'volume', [name, '0']))?.node_id;

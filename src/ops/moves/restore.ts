@@ -22,6 +22,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
 import { requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 
 export interface RestoreInput {
   /** `SERVICE` or `SERVICE/SLOT`. */
@@ -128,7 +129,8 @@ async function startRestore(
 }
 
 /** Returns the slots to restore. `areAll`: all of them, as a previous revision must find no slot with newer data. */
-function slotsOf({ backups, volumes }: ClusterTables, { name }: Service, named: string | undefined, areAll: boolean): number[] {
+function slotsOf({ backups, volumes }: ClusterTables, { name, run }: Service, named: string | undefined, areAll: boolean): number[] {
+  if (replicatedVolumeOf(run) && Number(named ?? 0) === 0) return [0];
   const known = [...((volumes.get(name) ?? backups.get(name))?.keys() ?? [])].map(Number).sort((a, b) => a - b);
   if (named !== undefined && !(areAll && known.some((slot) => slot !== Number(named)))) return [Number(named)];
   if (named === undefined && (areAll || known.length <= 1)) return known.length > 0 ? known : [0];

@@ -1,25 +1,33 @@
 // Refuses changes that would leave an app with an empty database or none, or warns of them.
 // Guarantees: writes nothing. Each refusal is an `invalid_argument`.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { Assignment, Service } from '#model/core/generated.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
 import { readRecords } from '#ops/store/read.ts';
 import {
   checkRenames,
   deletionRefusal,
+  membersRefusal,
   type Objection,
   scaleRefusal,
   scalesOut,
   scalesServer,
   scaleWarning,
 } from '#plan/databases/guards.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 
 function errorOf({ message, next, service }: Objection, verb: 'written' | 'deleted'): PhotonError {
   return new PhotonError('invalid_argument', `${message}; nothing was ${verb}`, { where: `service/${service}`, next });
 }
 
-/** Throws if the change adds instances to a database server. */
+/** Throws if the change adds instances to a single database server, or removes members of a replicated one. */
 export async function refuseScaledServer(context: OpContext, before: Service | undefined, after: Service): Promise<void> {
+  const isSingle = ({ run }: Assignment): boolean => !replicatedVolumeOf(run);
+  const hasBegun =
+    !!replicatedVolumeOf(before?.run) &&
+    !(await readRecords(context, 'assignment')).some((one) => one.service === after.name && isSingle(one));
+  const refusal = membersRefusal(before, after, hasBegun);
+  if (refusal) throw errorOf(refusal, 'written');
   if (scalesServer(before, after)) throw errorOf(scaleRefusal(after, await readRecords(context, 'service')), 'written');
 }
 

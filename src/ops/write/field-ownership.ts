@@ -103,6 +103,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     listening_ports: 'agent',
     subset: 'agent',
     secret_versions: 'agent',
+    health_note: 'agent',
     has_image_volumes: 'agent',
     written_volumes: 'agent',
     copies: 'agent',

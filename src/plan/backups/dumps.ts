@@ -8,6 +8,7 @@ import { mongo } from './scripts/mongo.ts';
 import { mysql } from './scripts/mysql.ts';
 import { postgres } from './scripts/postgres.ts';
 import { redis } from './scripts/redis.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 
 export type OrderApp = NonNullable<VolumeOrder['app']>;
 
@@ -71,10 +72,12 @@ export function scriptFor(kind: DatabaseKind, step: 'dump' | 'load', directory: 
 export type Work = { command: string[] } | { script: string };
 
 /** Returns the app's own dump, else that of its kind of database. */
-export function dumpOf({ backup, run }: OrderApp, kind: DatabaseKind | undefined): Work | undefined {
+export function dumpOf({ backup, run, service }: OrderApp, kind: DatabaseKind | undefined): Work | undefined {
   if (backup?.dump?.length) return { command: backup.dump };
   if (!kind) return undefined;
   const { dump, login, programs } = scripts[kind];
+  // A standby cancels a long dump, and lacks the rows of unlogged tables.
+  const primary = kind === 'postgres' && replicatedVolumeOf(run) ? `PGHOST=${service}.mesh` : '';
   // A load needs the entrypoint of the official image, which creates an empty database. Node.js has one of the same name.
   // An app without a health check counts as ready while its entrypoint still does so. The load may run as another user.
   const script = `${preambleOf(kind, run, dumpMount.directory)}
@@ -85,6 +88,7 @@ export function dumpOf({ backup, run }: OrderApp, kind: DatabaseKind | undefined
     until cat /proc/net/tcp* | grep -q "$listening" || [ $((tries += 1)) -gt 60 ]; do sleep 1; done
     umask 022
     ${login}
+    ${primary}
     ${dump}
     ${reportFailures}`;
   return { script };

@@ -2,7 +2,7 @@
 // Guarantees: an order names only volumes that the slot's app uses, and only commands that its grant covers.
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
-import { dataVolumes, isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
+import { dataVolumes, isMachineFile, replicatedVolumeOf, runOfSlot } from '#model/volumes/mounts.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, Service, Volume } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
@@ -58,6 +58,8 @@ export function sourcesOf(
   { service, volume }: Omit<Subject, 'settings'>,
   app: Pick<Service, 'run'> = service,
 ): string[] {
+  // The other slots have the same data.
+  if (volume.slot !== '0' && replicatedVolumeOf(service.run)) return [];
   const running = { ...service, ...(app.run && { run: app.run }) };
   return usedSourcesOf(volume, app).filter((source) => !isMachineFile(source) && coverageOf(source, running, tables) === 'included');
 }

@@ -40,6 +40,7 @@ const observedFields = [
   'exit_code',
   'ended_at',
   'secret_versions',
+  'health_note',
   'has_image_volumes',
   'written_volumes',
   'copies',

@@ -42,6 +42,8 @@ export interface UnitHealth {
   failures: number;
   /** The last check since the start of the container, if it failed. */
   failure?: CheckFailure;
+  /** What the last check printed after `note: `, if it passed. */
+  note?: string;
   /** The check, while the container is starting and its engine waits a long interval for each one: Podman, and Docker before 25. */
   late?: { command: string[]; timeoutMs: number };
 }

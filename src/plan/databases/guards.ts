@@ -1,11 +1,12 @@
 // Finds the changes after which an app would get an empty database, or none. Pure.
 // Guarantees: no refusal prevents a repair, or names a stack that the user cannot read.
-import { dataVolumes } from '#model/volumes/mounts.ts';
+import { dataVolumes, replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import type { Backup, Service } from '#model/core/generated.ts';
 import { commandOf, runsDatabase } from '#plan/volumes/database-detection.ts';
 import { consumersOfDatabase, databasesOn, sqlNameOf } from './records.ts';
-import { type Database, requestedDatabasesOf } from '#model/databases/requests.ts';
+import { type Database, requestedDatabasesOf, shortNameOf } from '#model/databases/requests.ts';
 import { marker } from '#model/databases/marker.ts';
+import { memberCounts } from './replicas.ts';
 
 /** Why a change of a service is unsafe, and what to do instead. */
 export interface Objection {
@@ -27,7 +28,22 @@ export function scalesOut(before: Service | undefined, after: Service): boolean 
 
 /** Checks whether the change adds instances to a server of `db create`. */
 export function scalesServer(before: Service | undefined, after: Service): boolean {
-  return isServer(after) && scalesOut(before, after);
+  return isServer(after) && !replicatedVolumeOf(after.run) && (scalesOut(before, after) || isUndoneInPart(before, after));
+}
+
+const isUndoneInPart = (before: Service | undefined, after: Service): boolean =>
+  !!replicatedVolumeOf(before?.run) && mostInstances(after) > 1;
+
+/** Returns the refusal of a change that would break the etcd of a server's members. `hasBegun`: one of them may have started. */
+export function membersRefusal(before: Service | undefined, after: Service, hasBegun: boolean): Objection | undefined {
+  if (!before || !isServer(before) || !replicatedVolumeOf(before.run) || (!hasBegun && mostInstances(after) === 1)) return undefined;
+  const [had, has] = [mostInstances(before), mostInstances(after)];
+  if (replicatedVolumeOf(after.run) && (has === had || (has > had && memberCounts.includes(has)))) return undefined;
+  return {
+    service: after.name,
+    message: `could not change the database server: it has ${memberCounts.join(' or ')} members, and none can be removed`,
+    next: 'To stop it, set stopped: true. To get a single server, create another one, and load a dump into it',
+  };
 }
 
 function consumersOf(server: Service, services: readonly Service[]): string[] {
@@ -43,7 +59,7 @@ export function scaleRefusal(server: Service, services: readonly Service[]): Obj
   return {
     service: server.name,
     message: `could not scale the database server: each further instance would be an empty database under the same name${reached}`,
-    next: 'Keep one instance and raise its resources, or create another server: photoncloud-ctl db create',
+    next: `Keep one instance and raise its resources; or, for the failover of PostgreSQL: photoncloud-ctl db create ${server.run?.image} ${shortNameOf(server)}${server.stack === undefined ? '' : ` --stack ${server.stack}`} --replicas 3`,
   };
 }
 

@@ -15,6 +15,8 @@ import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Ste
 import { type Server, serverOf } from './records.ts';
 import { isUpgradeJobName, marker } from '#model/databases/marker.ts';
 import { afterUpgrade, planDatabaseUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { replicasOf } from '#model/apps/defaults.ts';
 
 /** An open upgrade with its server. */
 interface Upgrading {
@@ -105,6 +107,8 @@ function stopServer(context: PlanContext, at: Upgrading): Step {
   const planned = plannedOf(context, at);
   if (change.cancelled) return giveUp(cancelled);
   if (!isStopping && stopped) return giveUp('the server is stopped');
+  const isShort = (tables.statuses.get(change.service)?.record.ready ?? 0) < replicasOf(running);
+  if (!isStopping && isShort && replicatedVolumeOf(running.run)) return giveUp('not all of its members are ready');
   if (!planned || (isStopping && !stopped)) return giveUp('the server or a job was changed meanwhile');
   if (!isStopping)
     return { ...waiting({ ...change, phase: 'stopping' }, 'stopping the server'), writes: [replace(entry, { ...running, stopped: true })] };

@@ -4,6 +4,7 @@ import type { Run, Service } from '#model/core/generated.ts';
 import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
 import { type Server, volumeNameOf } from './records.ts';
 import { marker } from '#model/databases/marker.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 
 /** The longest deadline of a rollout, after which the upgrade would fail. The jobs end before it. */
 const rolloutS = 86_400;
@@ -18,6 +19,11 @@ export interface Upgrade {
 
 const dataOf = ({ engine, service, version }: Server) =>
   service.run?.volumes?.find(({ target }) => target === engine.dataPath(version[0] ?? 0));
+
+/** Fails unless the last checkpoint of a member is that of a primary's shutdown, which has no WAL between its start and its record. */
+const hasSeenShutdown = `[ "$(LC_ALL=C pg_controldata | sed -n 's/^Latest checkpoint.* location: *//p' | uniq | wc -l)" = 1 ] ||
+  { echo 'slot 0 may lack writes: it has not seen the shutdown of the primary' >&2; exit 1; }
+`;
 
 /** Returns a script that starts a temporary server, runs `work`, and stops the server. */
 function besideServer({ engine }: Server, work: string): string {
@@ -64,7 +70,7 @@ export function planDatabaseUpgrade(from: Server, to: Server, { id, node }: { id
   });
   const { dumps: kind } = engine;
   const copy = kind ? besideServer(from, scriptFor(kind, 'dump', '/upgrade/dump')) : `cp -a ${previous.target}/. .`;
-  const dump = jobOf('dump', `cd /upgrade; [ -z "$(ls -A)" ]; mkdir dump; cd dump\n${copy}`, {
+  const dump = jobOf('dump', `${previous.replicated ? hasSeenShutdown : ''}cd /upgrade; [ -z "$(ls -A)" ]; mkdir dump; cd dump\n${copy}`, {
     image: from.image,
     volumes: [previous, { ...next, target: '/upgrade' }],
   });
@@ -96,9 +102,11 @@ export function afterUpgrade({ dump, load, server }: Upgrade, hasFailed: boolean
   const {
     after = [],
     placement: { constraints = [], ...placed } = {},
-    update: { deadline_s: _deadline, ...update } = {},
+    update: { deadline_s: deadline, ...settings } = {},
     ...rest
   } = server;
+  // Its standbys still have to clone it.
+  const update = { ...settings, ...(replicatedVolumeOf(server.run) && deadline && { deadline_s: deadline }) };
   const others = after.filter((name) => name !== load.name);
   const added = constraints.lastIndexOf(load.placement?.constraints?.[0] ?? '');
   const own = constraints.filter((_one, at) => at !== added);

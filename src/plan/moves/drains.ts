@@ -10,6 +10,7 @@ import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { type Group, groupsOn, obstacleOf } from './group.ts';
 import { concerns, explainMove, hasEnded, movesOf, newMove, slotName } from '#plan/volumes/move-record.ts';
 import { bestTarget, reserve, targetCheck } from './target.ts';
+import { isReplicated } from '#plan/volumes/replicated.ts';
 
 /** More would only share the same disk and link, and leave more to do again after a fault. */
 const mostAtOnce = 2;
@@ -22,6 +23,7 @@ export function drainData(context: PlanContext, node: NodeView, underWay: Move[]
   const { tables } = context.snapshot;
   const moves = movesOf(tables).flatMap(({ record }) => ((record.from === node.id && !record.restore) || !hasEnded(record) ? record : []));
   for (const group of groupsOn(tables, node.id)) {
+    if (group.slots.some(({ service }) => isReplicated(tables, service))) continue;
     const own = moves.filter((move) => group.slots.some((slot) => concerns(move, slot)));
     if (own.some((move) => !hasEnded(move))) continue;
     const reason = startMove(context, group, own, underWay);

@@ -28,6 +28,7 @@ import { machineStateOf } from './recover.ts';
 import { backupOf, groupOfRestore, mayStartEmpty, restoredNameOf, type Restore, type RestorePart } from './restore-request.ts';
 import { nextRevisionOf, reserve } from './target.ts';
 import { imageToRun } from '#plan/images/reference.ts';
+import { abandonWrites, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 
 /** How long the users may take to stop. */
 const restoreStopLimitMs = 600_000;
@@ -247,6 +248,10 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
       expect: before?.modRevision ?? 0,
     });
   }
+  const owner = tables.services.get(move.service)?.record;
+  // The other members clone the restored data.
+  for (const entry of owner && restore.as === undefined ? replicaCopiesOf(tables, owner) : [])
+    if (owner && entry.record.slot !== String(move.slot)) writes.push(...abandonWrites(context, owner, entry));
   if (from !== undefined && from !== to) {
     const left = restore.parts.flatMap(({ service, sources }) => sources.map((source) => ({ source, service })));
     const copies = restore.is_source_off ? expectedOn(tables, from, left) : left;

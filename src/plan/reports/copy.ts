@@ -25,6 +25,7 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
     container_address: _address,
     container_port: _port,
     subset: _subset,
+    health_note: _note,
     ...rest
   } = record;
   const routed = seen.container_address !== undefined && port !== undefined && { container_port: port };

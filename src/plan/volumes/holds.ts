@@ -7,6 +7,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Subject } from './shared.ts';
+import { isReplicated } from './replicated.ts';
 
 export type SlotId = Pick<Subject, 'service' | 'slot'>;
 type Restore = NonNullable<Move['restore']>;
@@ -106,13 +107,14 @@ function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold |
 }
 
 /** Returns the hold of a restore. A slot whose data is on no node would start with empty volumes, so it is held from the beginning. */
-function holdOfRestore({ nodes }: ClusterTables, move: Move, { as, held_revision: held, holds, revision }: Restore): Hold | undefined {
+function holdOfRestore(tables: ClusterTables, move: Move, { as, held_revision: held, holds, revision }: Restore): Hold | undefined {
   const { from, phase = 'pending', service, slots = [], to, volumes = [] } = move;
-  const isHomeless = as === undefined && !nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
+  const isHomeless = as === undefined && !tables.nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
   if (!isHomeless && (!holds || phase === 'failed' || phase === 'cancelled')) return undefined;
   const isSwitched = phase === 'starting';
   const awaited = isSwitched && held !== undefined && { service, revision };
-  return { slots, node: isSwitched ? to : from, volumes, reason: explain('held_for_restore', { to, ...awaited }) };
+  const members = isReplicated(tables, service) && { service };
+  return { ...members, slots, node: isSwitched ? to : from, volumes, reason: explain('held_for_restore', { to, ...awaited }) };
 }
 
 /** Checks whether two volumes have files in common. */

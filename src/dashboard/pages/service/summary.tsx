@@ -18,6 +18,9 @@ const Usage = lazy(async () => ({ default: (await import('./usage.tsx')).Usage }
 
 const rolloutTones = { progressing: 'busy', paused: 'warn', complete: 'good', failed: 'bad', rolled_back: 'bad' } as const;
 
+const roleOf = ({ health_note: note, state, subset }: Instance): string =>
+  state === 'ready' ? [subset ?? [], note ?? []].flat().join(', ') : '';
+
 export function Summary({ service }: OfService) {
   const instances = useRecords('instance', service.name);
   const revisions = useRecords('revision', service.name).data;
@@ -37,6 +40,7 @@ export function Summary({ service }: OfService) {
               cell: ({ instance_id: id }) => <Link href={`/services/${service.name}/logs?instance=${id}`}>{id}</Link>,
             },
             { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
+            ...(service.subsets || instances.data?.some((one) => one.health_note) ? [{ title: 'Role', cell: roleOf }] : []),
             { title: 'Node', kind: 'detail', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
             {
               title: 'Address',

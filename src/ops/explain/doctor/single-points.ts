@@ -13,3 +13,8 @@ export async function readSinglePoints(context: OpContext, voters?: Known<readon
   const { all, snapshot } = await readSnapshot(context);
   return singlePointsOf(snapshot, members, hostCertificates(all, snapshot.nowMs));
 }
+
+/** Lists what would not survive the loss of one machine. @role viewer for stacks */
+export function listSinglePoints(context: OpContext): Promise<SinglePoint[]> {
+  return readSinglePoints(context);
+}

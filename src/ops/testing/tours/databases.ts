@@ -13,6 +13,7 @@ export const tour: Tour = async (ops, context) => {
   const text = 'kind: Service\nname: web\nrun: {image: web:1}\ndatabases: [{server: main, env: URL}]';
   await ops.applyDocuments(context, { sources: [{ file: 'web.yaml', text }] });
   assert.deepEqual((await ops.listDatabases(context))[0]?.databases[0]?.services, ['web']);
+  assert.ok((await ops.listSinglePoints(context)).some(({ message }) => message.includes('main')));
   const { databases, request_id } = await ops.startDatabaseRotation(context, { server });
   const { outcome } = await withController(context, ops.waitDatabaseChange(context, { server, request_id }));
   assert.deepEqual([databases, outcome], [['app_web'], 'done']);

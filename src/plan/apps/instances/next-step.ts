@@ -305,7 +305,10 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
   const ownPort = isContainer ? run?.env?.['PORT'] : undefined;
   const control = needsMesh(snapshot, assignment) ? controlAddress(snapshot, assignment.service) : undefined;
   const mesh = control === undefined ? {} : { PHOTONCLOUD_MESH: `http://${control}` };
-  const slot = assignment.subsets && { [slotVariable]: String(assignment.slot ?? 0) };
+  const slot = assignment.subsets && {
+    [slotVariable]: String(assignment.slot ?? 0),
+    ...(assignment.is_seed && { PHOTONCLOUD_SEED: assignment.instance_id }),
+  };
   // As with Docker Compose: PORT would override that of the image. Only PHOTONCLOUD_MESH has the address of `upstreams`.
   if (isContainer && assignment.stack !== undefined)
     return { ...run?.env, ...taskEnvironment(assignment), ...slot, ...(assignment.mesh.upstreams?.length && mesh) };

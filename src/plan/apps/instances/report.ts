@@ -243,7 +243,7 @@ export interface InstanceFacts {
 
 /** Returns the record of an instance with what the agent observes now. */
 export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: Unit | undefined, facts: InstanceFacts): ServiceInstance {
-  const { reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
+  const { health_note: _note, reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
   const next: ServiceInstance = { ...rest, ...verdict, ...withListeningPorts(record, facts.listening) };
   if (facts.routed || verdict.state === 'gone') delete next.container_address;
   if (verdict.state !== 'gone') Object.assign(next, facts.routed);
@@ -253,6 +253,7 @@ export function instanceAfter(record: ServiceInstance, verdict: Verdict, unit: U
   if (unit) next.container_id = unit.id;
   if (unit?.startedAt !== undefined) next.started = true;
   if (facts.secretVersions) next.secret_versions = facts.secretVersions;
+  if (unit?.health?.note !== undefined && verdict.state === 'ready') next.health_note = unit.health.note;
   if (facts.copies) next.copies = facts.copies;
   if (facts.hasImageVolumes) next.has_image_volumes = true;
   if (facts.writtenVolumes?.length) next.written_volumes = facts.writtenVolumes.slice(0, mostSources);

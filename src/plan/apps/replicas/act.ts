@@ -10,6 +10,7 @@ import { holdOn } from '#plan/volumes/holds.ts';
 import { type ManagedService, rebalanceOf, requestFor } from './managed-service.ts';
 import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';
 import { hasRoom, keepPlace, mayMove, type Pass, sharesData, start, waitsForData, waitsForDependency, waitsForNode } from './start.ts';
+import { isMember, turnToStop } from './members.ts';
 
 const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
   surplus: (pass, { occupants }) => {
@@ -81,6 +82,8 @@ function retire(pass: Pass, { state, view }: Occupant, filler: InstanceView): vo
 function replace(pass: Pass, { number, occupants }: Slot): void {
   const { managed } = pass;
   const living = occupants.filter(({ state }) => state !== 'dead');
+  // A member that has lost its copy must not return with its node.
+  for (const { cause, state, view } of occupants) if (state === 'dead' && isMember(view)) stop(pass, view, cause);
   // Serving instances stay until their successor may start.
   if (living.length > 0 && (waitsForDependency(pass, number) || waitsForData(pass, number) || waitsForNode(pass, number))) return;
   const stopsFirst = mustStopFirst(managed, living);
@@ -89,7 +92,11 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
     // If a new rollout interrupts another one, a slot may have two instances, which use up the surge that their successor needs.
     if (view !== standIn && standIn) stop(pass, view, `${standIn.id} fills the same slot`);
     else if (view.mayServe && !view.ready && !view.slow) continue;
-    else if (state === 'outdated' ? stopsFirst || !view.mayServe : state === 'unstartable' || (stopsFirst && mayMove(pass, number)))
+    else if (
+      state === 'outdated'
+        ? stopsFirst || !view.mayServe
+        : state === 'unstartable' || (stopsFirst && (isMember(view) || mayMove(pass, number)))
+    )
       stop(pass, view, cause);
   }
   const [first] = occupants;
@@ -121,9 +128,15 @@ function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): bo
 }
 
 /** Ends an instance if the budget allows it. */
-function stop({ budget, managed }: Pass, view: InstanceView, reason: string): void {
+function stop(pass: Pass, view: InstanceView, reason: string): void {
+  const { blocked, budget, managed } = pass;
   if (view.unreported || !mayEnd(view) || isLastWorking(budget, view)) return;
   // The budget no longer counts it, but callers do until another action of this plan has marked it.
   if (view.node.health === 'lost' && view.record.state === 'ready') return;
-  if (view.failedWithNode || spendStop(budget, view)) endInstance(managed.context, view, reason, drainSecondsOf(managed.service));
+  const turn = turnToStop(managed, view, pass.hasStoppedMember === true);
+  if (turn === 'now' || (!turn && (view.failedWithNode || spendStop(budget, view)))) {
+    pass.hasStoppedMember ||= isMember(view) && !view.failedWithNode;
+    endInstance(managed.context, view, reason, drainSecondsOf(managed.service));
+  } else if (isMember(view) && view.node.intent === 'draining')
+    blocked.push({ slot: view.record.slot ?? 0, ...explain('member_needed', { instance: view.id }) });
 }

@@ -23,6 +23,7 @@ import { architecturesOf, isBound, type ManagedService, rebalanceOf } from './ma
 import { evictionOf } from './eviction.ts';
 import { bindingOf } from './last-nodes.ts';
 import { sendersOf } from '#plan/images/sources.ts';
+import { isMember, isSeed, whyMemberAbsent } from './members.ts';
 
 /**
  * current: as desired, or left alone in doubt. outdated: an instance of another revision replaces it. misplaced: an instance on another
@@ -60,7 +61,8 @@ export function classifyInstance(managed: ManagedService, view: InstanceView): C
 function staysWithFailedNode(managed: ManagedService, view: InstanceView): Classified {
   const { id: instance, node, record } = view;
   const about = { instance, node: node.id };
-  const wait = managed.context.moves.waits.get(slotName({ service: record.service, slot: record.slot ?? 0 }));
+  const slot = { service: record.service, slot: record.slot ?? 0 };
+  const wait = whyMemberAbsent(managed, slot.slot, node.id) ?? managed.context.moves.waits.get(slotName(slot));
   if (wait && !record.pinned) return blocked(view, wait);
   return blocked(view, record.pinned ? explain('pinned', about) : explain('local_volume', { ...about, volume: volumeOf(managed, view) }));
 }
@@ -89,6 +91,7 @@ function whyOutdated(managed: ManagedService, view: InstanceView, node: Node): s
   const { assignment, mayServe, record, restored } = view;
   if (restored) return 'its record was deleted by hand';
   if (decision.isOutdated(record.revision, mayServe)) return `the service should run revision ${decision.target.revision}`;
+  if (isMember(view) && !assignment?.record.is_seed && isSeed(managed, record.slot ?? -1)) return 'no other slot has a copy of its data';
   if (assignment?.record.run?.secrets && assignment.record.stack !== service.stack) return 'it has the secrets of another stack';
   if (assignment) return fitsNode(assignment.record, record, service, node) ? undefined : 'mesh_mode or an address of its node changed';
   return specFor(managed, record.revision) ? undefined : 'its assignment and the record of its revision are missing';
@@ -137,6 +140,8 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   const subject = { service: managed.service.name, slot: view.record.slot ?? 0, run: view.assignment?.record.run };
   const apart = whyApart(managed.context, subject, id);
   if (apart !== undefined) return leaves(managed, view, 'misplaced', apart);
+  if (view.node.intent === 'draining' && isMember(view) && !view.record.pinned)
+    return { state: 'misplaced', cause: `node ${id} is draining` };
   if (view.node.intent === 'draining')
     return staysBound(managed, view, `${id} reboots`) ?? leaves(managed, view, 'misplaced', `node ${id} is draining`);
   const step = rebalanceOf(managed, view);

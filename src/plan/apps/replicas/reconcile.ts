@@ -16,8 +16,9 @@ import { serviceReportOf } from './report.ts';
 import { recordRevisions } from '#plan/apps/rollouts/revisions.ts';
 import { type BackUpBeforeUpdate, type ManagedService, observeService } from './managed-service.ts';
 import { classifySlots } from './slots.ts';
-import { type Pass, reportDrain } from './start.ts';
+import { hasRoom, type Pass, reportDrain } from './start.ts';
 import { keepUpToDate } from '#plan/apps/services/sync-assignments.ts';
+import { rebuildMember } from './members.ts';
 
 /** Adds the actions for one service to the plan, and returns its status. */
 export function planManaged(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ServiceReport {
@@ -26,6 +27,8 @@ export function planManaged(context: PlanContext, entry: Entry<Service>, backUp:
   if (!image && !imageWait) context.blocked.push({ key: entry.key, ...explain('image_pending', { image: entry.record.run?.image ?? '' }) });
   // A login or a build may take days, in which the previous revision needs its instances.
   if (!image && (!imageWait || decision.target.revision === decision.revision)) return serviceReportOf(managed, []);
+  // The next plan does the rest, so that no two actions write the same instance.
+  if (rebuildMember(managed, (slot) => hasRoom(managed, slot))) return serviceReportOf(managed, []);
   const orphans = Map.groupBy(managed.parts.orphans, (orphan) => decideOrphan(context, orphan));
 
   const staying = [...(orphans.get('restore') ?? []), ...(orphans.get('stay') ?? [])];

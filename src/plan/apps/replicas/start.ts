@@ -27,6 +27,7 @@ import { exists, type InstanceView, newInstanceId } from '#plan/apps/instances/i
 import { expectingCopies } from '#plan/volumes/copies.ts';
 import { type Binding, bindingOf } from './last-nodes.ts';
 import { architecturesOf, drainedByMs, isBound, type ManagedService, requestFor } from './managed-service.ts';
+import { isSeed, memberWait, oldCopyWait, whyMemberAbsent } from './members.ts';
 
 /** One pass over a managed service. */
 export interface Pass {
@@ -37,6 +38,8 @@ export interface Pass {
   deletedBySuccessor: Set<InstanceView>;
   /** Why the next instance must wait until others have ended. */
   waitsForEnd: string | undefined;
+  /** An instance with a replicated volume stops in this pass. */
+  hasStoppedMember?: boolean;
 }
 
 /** Previous instances of the slot in which an instance starts. */
@@ -55,13 +58,16 @@ export function start(pass: Pass, slot: number, reason: string): void {
   if (previous.pinned?.gone) pass.deletedBySuccessor.add(previous.pinned);
   keepPlace(pass, slot);
   if (waitsForBudget(pass) || waitsForDependency(pass, slot)) return;
+  const wait = memberWait(managed, slot);
+  if (wait) return void pass.blocked.push({ slot, ...wait });
   const home = homeFor(managed, slot);
   if (lacksRecord(pass, slot, home) || waitsForPrevious(pass, slot, previous)) return;
   const place = findPlace(pass, slot, previous, home);
   if (!place) return;
   const { run } = managed.decision.target.spec;
   const hold = holdOn(managed.context, { service: managed.service.name, slot, run, node_id: place.use.view.id });
-  if (hold) return void pass.blocked.push({ slot, ...hold.reason });
+  const obstacle = hold?.reason ?? oldCopyWait(managed, slot, place.use.view.id);
+  if (obstacle) return void pass.blocked.push({ slot, ...obstacle });
   managed.context.fleet().count(place.use.view.id, managed.service.name, managed.decision.target.spec.resources, 1);
   managed.context.quotas.add({ service: managed.service, slot, resources: managed.decision.target.spec.resources });
   managed.context.sizes.add(managed.decision.target);
@@ -325,6 +331,8 @@ function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Ti
   const node = managed.slotNodes?.get(request.slot);
   if (node !== undefined) return explain('node_unfit', { node, problem: describeLack(managed, node, request) });
   if (tie?.use !== undefined) return whyNotOnBoundNode(managed, request.slot, { node: tie.node, use: tie.use });
+  const absent = tie && whyMemberAbsent(managed, request.slot, tie.node);
+  if (absent) return absent;
   const isFailed = tie !== undefined && managed.context.nodes.get(tie.node).health === 'failed';
   const lost = isFailed ? managed.context.moves.waits.get(tie.volume ?? '') : undefined;
   if (lost) return lost;
@@ -376,6 +384,7 @@ function create(managed: ManagedService, slot: number, { ports, use }: Place, { 
     ...(pinned && { pinned: true }),
   };
   const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, target, instance));
+  if (isSeed(managed, slot)) assignment.is_seed = true;
   if (assignment.run?.volumes?.length || context.joinedWith(service.name).length > 0) context.sharedVolumes().add(assignment);
   context.disks.add(use.view.id, disksOf(assignment.run, slot));
   const key = context.key('instance', service.name, instance.instance_id);

@@ -14,6 +14,7 @@ import { describeVersions } from '#plan/secrets/versions.ts';
 import { type InstanceSpec, revisionSpecOf } from './spec.ts';
 import { isPromoted } from './requested-revision.ts';
 import { imageToRun } from '#plan/images/reference.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 
 export type RolloutState = NonNullable<ServiceStatus['rollout']>;
 
@@ -82,8 +83,10 @@ function followedOf({ revision, revisions }: RolloutInput): ServiceRevision['fol
   return revisions?.get(revision)?.record.followed;
 }
 
-/** Checks whether the image of an automatic update may have changed data. Without its record, that is unknown. */
+/** Checks whether a first replicated revision, or the image of an automatic update, may have changed data. Without a record, it may. */
 function hasChangedData(input: RolloutInput): boolean {
+  const previous = input.revisions?.get(input.status?.record.rollout?.from_revision ?? '')?.record.spec.run;
+  if (previous && !replicatedVolumeOf(previous) && replicatedVolumeOf(input.service.record.run) && !input.waitsForImage) return true;
   const followed = followedOf(input);
   return followed ? followed.has_data === true : input.isFollowed === true;
 }

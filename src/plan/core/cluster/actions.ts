@@ -28,6 +28,7 @@ export const clusterActionKinds = {
   takeover_advance: 'continue a takeover from Docker Compose, or the way back',
   job_schedule: 'start a scheduled run',
   job_advance: 'advance a run of a job: start its tasks, record their ends',
+  member_rebuild: 'let a slot abandon its copy of a replicated volume',
   instance_create: 'start an instance',
   instance_adopt: 'adopt an instance that was written by hand',
   instance_restore: 'restore an instance record that was deleted by hand',

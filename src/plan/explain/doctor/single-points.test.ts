@@ -174,3 +174,16 @@ test('what could not be read is listed as not checked', () => {
   cluster.putText(cluster.key('service', 'web'), '{');
   assert.match(pointsOf(cluster).join(), /^records: not checked: .*services\/web is invalid$/);
 });
+
+test('replicated data is listed unless a ready majority remains without any one machine', () => {
+  const cluster = redundant();
+  const run = { image: 'db:1', volumes: [{ source: 'data', target: '/data', per_slot: true, replicated: true }] };
+  cluster.put('service', serviceOf('db', { replicas: 3, placement: { max_per_node: 1 }, subsets: [{ name: 'primary', path: '/' }], run }));
+  cluster.settle();
+  assert.deepEqual(pointsOf(cluster), ['data: db would have no majority of its members; ready: 1 of 3']);
+  cluster.put('instance', { ...(cluster.instances('db')[0] ?? assert.fail()), subset: 'primary' });
+  cluster.settle();
+  assert.deepEqual(pointsOf(cluster), []);
+  cluster.die('c');
+  assert.deepEqual(pointsOf(cluster), ['data: db would have no majority of its members; ready: 2 of 3']);
+});

@@ -6,7 +6,7 @@ import type { Node, Service } from '#model/core/generated.ts';
 import { floatingAddressOf } from '#model/ingress/floating-address.ts';
 import { ingressRole, routeProblems } from '#model/ingress/routes.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
-import { isMachineFile, shareableVolumes } from '#model/volumes/mounts.ts';
+import { isMachineFile, replicatedVolumeOf, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isKnown, type Known, type Unknown } from '#plan/core/finding.ts';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
@@ -37,7 +37,8 @@ export function singlePointsOf(
   certificates: readonly HostCertificate[],
 ): SinglePoint[] {
   const services = [...tables.services.values()].map(({ record }) => record);
-  const { bound = [], free = [] } = Object.groupBy(services, (one) => (nodesWithData(tables, one).length > 0 ? 'bound' : 'free'));
+  const groupOf = (one: Service) => (replicatedVolumeOf(one.run) ? 'replicated' : nodesWithData(tables, one).length > 0 ? 'bound' : 'free');
+  const { bound = [], free = [], replicated = [] } = Object.groupBy(services, groupOf);
   const ofMachines = isPartial
     ? [unchecked('records', beyondStacks)]
     : [...storePoints(voters), ...controllerPoints(tables), ...ingressPoints(tables, services, certificates), ...addressPoints(tables)];
@@ -46,6 +47,7 @@ export function singlePointsOf(
     ...portPoints(tables, services),
     ...replicaPoints(tables, free),
     ...dataPoints(tables, bound),
+    ...memberPoints(tables, replicated),
     ...recordPoints(tables),
   ];
 }
@@ -171,8 +173,20 @@ function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
 
 function dataPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   const names = services.map((service) => named(service.name, nodesWithData(tables, service)));
-  const advice = 'they wait for that machine, or for a restore of their last backup: docs/volume-backups.md';
+  const advice =
+    'give PostgreSQL replicas: photoncloud-ctl db create IMAGE NAME --replicas 3. Others wait for that machine, or for a restore of their last backup: docs/volume-backups.md';
   return listing('data', 'these services have volumes that exist on one machine only', names, advice);
+}
+
+function memberPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
+  return services.flatMap((service): SinglePoint[] => {
+    const [{ kind, name }, replicas] = [service, replicasOf(service)];
+    const machines = readyInstancesOf(tables, name).map(({ node_id: id }) => machineOf(tables, id));
+    const fewest = Math.min(machines.length, ...machines.map((lost) => machines.filter((one) => one !== lost).length));
+    if (kind === 'job' || replicas === 0 || fewest > replicas / 2) return [];
+    const message = `${name} would have no majority of its members; ready: ${machines.length} of ${replicas}`;
+    return [{ part: 'data', message, advice: `each member needs a machine of its own. For their state: photoncloud-ctl why ${name}` }];
+  });
 }
 
 /** Other invalid records only add points, as they count as not working. */

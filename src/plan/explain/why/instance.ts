@@ -87,7 +87,8 @@ export function instanceLine(why: Why, record: ServiceInstance): string {
   const subset = subsetOf(record);
   const isOutside = record.state === 'ready' && assignmentOfInstance(why, record.service, record.instance_id)?.subsets;
   const member = subset === undefined ? (isOutside ? ', in no subset' : '') : `, ${subset}`;
-  return `${record.instance_id} on ${where}: ${record.state}${member}${ending}${reason}`;
+  const note = record.state === 'ready' && record.health_note ? `, ${record.health_note}` : '';
+  return `${record.instance_id} on ${where}: ${record.state}${member}${note}${ending}${reason}`;
 }
 
 /** Adds what prevents an instance from being ready. */

@@ -26,6 +26,7 @@ import type { SlotId } from '#plan/volumes/holds.ts';
 import type { Obstacle } from '#plan/moves/group.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
 import { backupOf, groupOfRestore, isUnsaved, isUnsavedPath, mayStartEmpty, requestRestore } from '#plan/moves/restore-request.ts';
+import { isReplicated, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 
 /** The machine that has restored the cluster. */
 export interface Successor {
@@ -38,6 +39,9 @@ const slotOf = ({ service, slot }: Volume): SlotId => ({ service, slot: Number(s
 /** Returns the writes that record the loss. `lost` has the successor's node too, unless its machine still has its data. */
 export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, successor: Successor): RecordWrite[] {
   const onLost = ({ record }: { record: { node_id: string } }): boolean => lost.has(record.node_id);
+  // Members clone slot 0, or a copy that is not lost.
+  const isSpareCopy = ({ service, slot }: Volume): boolean =>
+    isReplicated(tables, service) && (slot !== '0' || ![...(tables.volumes.get(service)?.values() ?? [])].every(onLost));
   // An instance that a user has written stays.
   const placed = entriesOf(tables.assignments)
     .filter(onLost)
@@ -63,7 +67,7 @@ export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, suc
     ...[...tables.statuses.values()].map((entry) => replace(entry, { ...entry.record, observed_mod_revision: 0 })),
     ...entriesOf(tables.volumes)
       .filter(onLost)
-      .flatMap((entry) => volumeWrite(tables, entry, successor.nodeId) ?? []),
+      .flatMap((entry) => (isSpareCopy(entry.record) ? remove(entry) : volumeWrite(tables, entry, successor.nodeId)) ?? []),
     ...pinWrites(tables, lost, successor.nodeId),
     ...nodeWrites(tables, lost, successor),
   ];
@@ -244,7 +248,12 @@ export function restoreWarnings(tables: ClusterTables): string[] {
   const since = tables.meta?.record.restore?.restored_at ?? '';
   const parts = movesOf(tables).flatMap(({ record }) => (record.created_at >= since && record.switched_at && record.restore?.parts) || []);
   const last = new Map(parts.map((part) => [slotName(part), part.warning]));
-  return [...empty, ...paths, ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : []))];
+  const alone = [...tables.services.values()].flatMap(({ record }) => {
+    const [copy, other] = replicaCopiesOf(tables, record).map((entry) => entry.record);
+    const isKept = copy && !other && !last.has(slotName(slotOf(copy))) && !lostVolumes(tables).includes(copy);
+    return isKept ? `${record.name} continues with the copy on ${copy.node_id}, which may lack the last writes` : [];
+  });
+  return [...empty, ...paths, ...alone, ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : []))];
 }
 
 /** A run of `install --restore` on a machine whose store is from an earlier one. */

@@ -64,6 +64,10 @@ const rows: Record<ClusterActionKind, Row> = {
   instance_grant: { none: 'the status of its service has the event' },
   revision_record: withoutDigest,
   build_advance: { none: 'the status of its service shows the build, and has the events' },
+  member_rebuild: (done) => [
+    ...subjectNotes(done.tables, done.action.key, explain('member_rebuilt'), done.action.reason),
+    ...deleted(done),
+  ],
   instance_create: (done) => [
     ...instanceNotes(done, ({ node_id: node, slot, revision }) => explain('placed', { node, slot, revision })),
     ...deleted(done),

@@ -1,0 +1,240 @@
+// The members of a replicated PostgreSQL server, as plain containers on one network: their script, with Debian's Patroni and etcd.
+// MEMBER_IMAGE names an archive of `docker save` with other versions, whose image is `localhost/member:1`.
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { createReadStream } from 'node:fs';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { after, afterEach, before, test } from 'node:test';
+import { promisify } from 'node:util';
+import { noteContainers, removeLabelled } from '#e2e/harness/containers.ts';
+import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
+import { ownDirectory } from '#e2e/harness/owned.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { aptPostgresImage, aptPostgresImport, serveApt } from '#e2e/machines/apt.ts';
+import { partHost } from '#model/network/subsets.ts';
+import { memberFiles } from '#plan/databases/member-script.ts';
+import { newServer, serverOf } from '#plan/databases/records.ts';
+import { memberBuild, withReplicas } from '#plan/databases/replicas.ts';
+import { planDatabaseUpgrade } from '#plan/databases/upgrade.ts';
+
+const id = `members-${process.pid}`;
+const [image, label] = ['localhost/member:1', `photoncloud.test=${id}`];
+const server = serverOf(withReplicas(newServer({ name: 'main' }, aptPostgresImage, {}) ?? assert.fail(), 3)) ?? assert.fail();
+const { health, run = {} } = server.service;
+const slots = [0, 1, 2];
+const nameOf = (slot: number): string => `${id}-${slot}`;
+const acknowledged: number[] = [];
+let engine: DockerEngineHandle;
+let dir: string;
+let writes = 0;
+
+async function docker(args: readonly string[], input?: Readable): Promise<string> {
+  const running = promisify(execFile)('docker', ['-H', `unix://${engine.socketPath}`, ...args], { maxBuffer: 2 ** 26 });
+  if (running.child.stdin) input?.pipe(running.child.stdin);
+  const { stderr, stdout } = await running;
+  return (args[0] === 'logs' ? stdout + stderr : stdout).trim();
+}
+
+const sql = (slot: number, text: string, seconds = 200): Promise<string> =>
+  docker(['exec', nameOf(slot), 'timeout', '--signal=KILL', `${seconds}`, 'psql', '-XAtq', '-U', 'postgres', '-c', text]);
+const logs = (slot: number): Promise<string> => docker(['logs', '--tail=60', nameOf(slot)]);
+const remove = (slot: number): Promise<string> => docker(['rm', '--force', nameOf(slot)]);
+const wipe = (slot: number): Promise<string> => remove(slot).then(() => docker(['volume', 'rm', nameOf(slot)]));
+const isReady = (slot: number): Promise<string> => docker(['exec', nameOf(slot), ...(health?.command ?? [])]);
+const allReady = (): Promise<unknown> => waitFor('all members to be ready', () => Promise.all(slots.map(isReady)));
+
+/** Starts a new container for a slot. `role`: `single`, or the id of a seed. */
+async function start(slot: number, role?: string): Promise<void> {
+  const env = role === 'single' ? {} : { ...run.env, PHOTONCLOUD_SLOT: slot, ...(role && { PHOTONCLOUD_SEED: role }) };
+  const variables = Object.entries({ ...env, POSTGRES_PASSWORD: 'secret' }).map(([name, value]) => `--env=${name}=${value}`);
+  const network = [`--network=${id}`, `--network-alias=${partHost('main', slot)}`, '--dns=127.0.0.1'];
+  const volumes = [`--volume=${nameOf(slot)}:${run.volumes?.[0]?.target}`, `--volume=${join(dir, 'script')}:${memberFiles.script}:ro`];
+  const options = [`--name=${nameOf(slot)}`, `--label=${label}`, '--entrypoint=', ...variables, ...network, ...volumes];
+  await docker(['run', '--detach', ...options, image, ...(run.command ?? [])]);
+}
+
+async function write(slot: number): Promise<boolean> {
+  const number = ++writes;
+  const isDone = await sql(slot, `INSERT INTO writes VALUES (${number})`, 10).then(
+    () => true,
+    () => false,
+  );
+  if (isDone) acknowledged.push(number);
+  return isDone;
+}
+
+/** Waits until one of these members acknowledges a write, and returns its slot once it has all earlier ones. */
+async function primaryAmong(candidates = slots): Promise<number> {
+  const { slot } = await waitFor('a primary', async () => {
+    for (const one of candidates) if (await write(one)) return { slot: one };
+    return undefined;
+  });
+  assert.equal(await sql(slot, `SELECT count(*) FROM writes WHERE id IN (${acknowledged.join()})`), String(acknowledged.length));
+  return slot;
+}
+
+const without = (slot: number): number[] => slots.filter((one) => one !== slot);
+
+async function buildImage(): Promise<void> {
+  const apt = await serveApt(await docker(['network', 'inspect', id, '--format={{(index .IPAM.Config 0).Gateway}}']));
+  try {
+    const { args, input } = await aptPostgresImport(apt);
+    await docker(args, input);
+    await docker(['run', `--name=${id}`, `--label=${label}`, `--network=${id}`, aptPostgresImage, 'sh', '-ec', memberBuild]);
+    await docker(['commit', id, image]);
+  } finally {
+    await apt.stop();
+  }
+}
+
+before(async () => {
+  [engine, dir] = [await ensureDocker(), await ownDirectory('run')];
+  noteContainers(dir, engine.socketPath, label);
+  await writeFile(join(dir, 'script'), run.files?.[0]?.content ?? '');
+  await docker(['network', 'create', `--label=${label}`, id]);
+  const archive = process.env['MEMBER_IMAGE'];
+  await (archive === undefined ? buildImage() : docker(['load'], createReadStream(archive)));
+});
+afterEach(async (t) => {
+  if ('passed' in t && !t.passed) for (const slot of slots) console.log(`--- member ${slot}\n${await logs(slot).catch(String)}`);
+});
+after(async () => {
+  await removeLabelled(engine.socketPath, label);
+  await docker(['volume', 'rm', '--force', ...slots.map(nameOf)]);
+  await docker(['rmi', '--force', image, aptPostgresImage]).catch(() => undefined);
+  await engine.stop();
+  await rm(dir, { recursive: true });
+});
+
+test('a member that has waited for a clone never creates a database, even as the seed in slot 0, but a new seed does', async () => {
+  await start(0);
+  await waitFor('the member to wait', async () => (await logs(0)).includes('waiting for a primary to clone'));
+  await remove(0);
+  await start(0, 'first');
+  assert.equal(await docker(['wait', nameOf(0)]), '1');
+  assert.match(await logs(0), /has no database/);
+  await wipe(0);
+  await start(0, 'first');
+  assert.equal(await waitFor('the seed', () => isReady(0)), 'note: accepts writes');
+  await wipe(0);
+});
+
+test('a single server keeps its data and parameters, accepts writes alone, and becomes strict with its first standby', async () => {
+  await start(0, 'single');
+  await waitFor('the server', () => docker(['exec', nameOf(0), 'pg_isready', '-h', '127.0.0.1']));
+  await sql(0, 'CREATE TABLE writes (id int)');
+  await sql(0, 'ALTER SYSTEM SET max_connections = 157');
+  assert.ok(await write(0));
+  await sql(0, 'ALTER SYSTEM SET synchronous_commit = off');
+  await docker(['kill', '--signal=INT', nameOf(0)]);
+  await docker(['wait', nameOf(0)]);
+  await remove(0);
+  await start(0, 'second');
+  await primaryAmong([0]);
+  await Promise.all([start(1), start(2)]);
+  await allReady();
+  assert.equal(await sql(2, 'SHOW max_connections'), '157');
+  assert.equal(await isReady(1), 'note: lag up to 1 MiB');
+  await Promise.all(
+    [1, 2].map((slot) =>
+      docker(['exec', nameOf(slot), 'sh', '-c', 'kill -STOP $(grep -l walreceiver /proc/[0-9]*/cmdline | cut -d/ -f3 | grep -vx $$) || :']),
+    ),
+  );
+  await waitFor('the loss of both standbys', async () => (await sql(0, 'SHOW synchronous_standby_names')) === '*');
+  assert.equal(await write(0), false);
+  await Promise.all([1, 2].map((slot) => docker(['exec', nameOf(slot), 'sh', '-c', 'kill -CONT -1'])));
+  await allReady();
+});
+
+test('a primary that gets its stop signal switches over first, and a seed that restarts founds nothing', async () => {
+  await primaryAmong([0]);
+  await docker(['stop', '--time=300', nameOf(0)]);
+  assert.match(await docker(['logs', nameOf(0)]), /asking Patroni for a switchover/);
+  assert.ok((await Promise.all([1, 2].map((slot) => sql(slot, 'SELECT pg_is_in_recovery()')))).includes('f'));
+  await primaryAmong([1, 2]);
+  await docker(['start', nameOf(0)]);
+  await allReady();
+  assert.equal(await sql(0, 'SELECT pg_is_in_recovery()'), 't');
+});
+
+test('a seed that has lost its files founds no second server, and damaged files of etcd are replaced', async () => {
+  const inVolume = (script: string) => docker(['run', '--rm', `--volume=${nameOf(0)}:/data`, '--entrypoint=', image, 'sh', '-ec', script]);
+  for (const damage of ['rm -r /data/seed /data/etcd', 'for file in /data/etcd/member/wal/*; do echo damaged >$file; done']) {
+    await remove(0);
+    await inVolume(damage);
+    await start(0, 'second');
+    await allReady();
+    assert.equal(await sql(0, 'SELECT pg_is_in_recovery()'), 't');
+  }
+});
+
+test('a primary that is cut off acknowledges no write, and returns as a standby', async () => {
+  const previous = await primaryAmong();
+  await docker(['network', 'disconnect', id, nameOf(previous)]);
+  assert.equal(await write(previous), false);
+  await primaryAmong(without(previous));
+  await docker(['network', 'connect', `--alias=${partHost('main', previous)}`, id, nameOf(previous)]);
+  await allReady();
+  assert.notEqual(await primaryAmong(), previous);
+});
+
+test('a primary that has lost its disk replaces its member of etcd, and clones its successor', async () => {
+  const previous = await primaryAmong();
+  await wipe(previous);
+  await start(previous);
+  await primaryAmong(without(previous));
+  await allReady();
+  assert.equal((await docker(['exec', nameOf(previous), 'etcdctl', 'member', 'list'])).match(/, started, .*false$/gm)?.length, 3);
+});
+
+test('a standby whose WAL the primary has deleted clones it again', async () => {
+  const primary = await primaryAmong();
+  const [behind = 0] = without(primary);
+  await remove(behind);
+  await primaryAmong([primary]);
+  for (const text of ['ALTER SYSTEM SET wal_keep_size = 0', 'SELECT pg_reload_conf()']) await sql(primary, text);
+  for (let round = 0; round < 3; round++) for (const text of ['SELECT pg_switch_wal()', 'CHECKPOINT']) await sql(primary, text);
+  await start(behind);
+  await allReady();
+  assert.match(await docker(['logs', nameOf(behind)]), /cloning the primary again/);
+});
+
+test('the dump of an upgrade accepts only a member that has stopped after the primary', async () => {
+  const { command = [] } = planDatabaseUpgrade(server, server, { id: 'a', node: 'a' })?.dump.run ?? {};
+  const dump = (slot: number): Promise<string> => {
+    const options = [`--volume=${nameOf(slot)}:${run.volumes?.[0]?.target}`, `--env=PGDATA=${run.env?.['PGDATA']}`, '--tmpfs=/upgrade'];
+    return docker(['run', '--rm', '--network=none', '--entrypoint=', '--env=POSTGRES_PASSWORD=secret', ...options, image, ...command]);
+  };
+  const primary = await primaryAmong();
+  const [early = 0, late = 0] = without(primary);
+  await sql(primary, 'CHECKPOINT');
+  await primaryAmong([primary]);
+  await waitFor('the last write', async () => (await sql(early, `SELECT count(*) FROM writes WHERE id = ${acknowledged.at(-1)}`)) === '1');
+  for (const slot of [early, primary, late]) await docker(['stop', '--time=300', nameOf(slot)]);
+  await assert.rejects(dump(early), /may lack writes: it has not seen the shutdown of the primary\n$/);
+  await dump(late);
+  await docker(['start', ...slots.map(nameOf)]);
+  await allReady();
+});
+
+test('after all members have lost their power, one continues with every acknowledged write', async () => {
+  await primaryAmong();
+  await Promise.all(slots.map(remove));
+  await Promise.all(slots.map((slot) => start(slot)));
+  await primaryAmong();
+  await allReady();
+});
+
+test('a standby that is the only member left continues as a seed, and five members have two synchronous standbys', async () => {
+  const [last = 0] = without(await primaryAmong());
+  await waitFor('the last write', async () => (await sql(last, `SELECT count(*) FROM writes WHERE id = ${acknowledged.at(-1)}`)) === '1');
+  await Promise.all([remove(last), ...without(last).map(wipe)]);
+  await start(last, 'third');
+  await primaryAmong([last]);
+  slots.push(3, 4);
+  await Promise.all(without(last).map((slot) => start(slot)));
+  await allReady();
+  await waitFor('two of them', async () => (await sql(last, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'")) === '2');
+});

@@ -1,0 +1,189 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import { reasonFieldsOf } from '#model/explain/reasons.ts';
+import { lossWrites } from '#plan/install/recovery/total-loss.ts';
+import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
+
+const volume = { source: 'data', target: '/data', per_slot: true, replicated: true };
+const serverOf = (image = 'app:2', source = 'data'): Service => ({
+  ...withData('db'),
+  replicas: 3,
+  placement: { max_per_node: 1 },
+  subsets: [{ name: 'primary', path: '/primary' }],
+  run: { image, volumes: [{ ...volume, source }] },
+});
+
+/** Its members elect the first ready one, if the primary has ended. It notes the slots that stop, and each change of the primary. */
+class Members extends RestoringCluster {
+  elects = true;
+  readonly events: string[] = [];
+  fewestReady = Infinity;
+
+  constructor(nodes: number) {
+    super([withData('db')], nodes);
+    this.put('service', serverOf());
+    this.settle();
+    this.events.length = 0;
+    this.fewestReady = Infinity;
+  }
+
+  override runAgents(): void {
+    const before = this.instances('db');
+    super.runAgents();
+    // The constructor of the base class runs the agents too.
+    if (!this.events) return;
+    const all = this.instances('db');
+    for (const [at, one] of all.entries()) if (one.state === 'gone' && before[at]?.state !== 'gone') this.events.push(`stop ${one.slot}`);
+    const ready = all.filter(({ node_id: id, state }) => state === 'ready' && this.tables.liveness.has(id));
+    this.fewestReady = Math.min(this.fewestReady, ready.length);
+    if (this.elects && ready[0] && !ready.some(({ subset }) => subset)) this.change(ready[0].slot, { subset: 'primary' });
+  }
+
+  change(slot: number | undefined, fields: Partial<ServiceInstance>): void {
+    this.put('instance', { ...(this.instances('db').find((one) => one.slot === slot) ?? assert.fail()), ...fields });
+    if (fields.subset) this.events.push(`primary ${slot}`);
+  }
+
+  intend(id: string, intent: 'active' | 'draining', more = {}): void {
+    this.put('node', { ...(this.node(id) ?? assert.fail()), intent, ...more });
+    this.settle();
+  }
+
+  nodeOf = (slot: number): string => this.instances('db').find((one) => one.slot === slot)?.node_id ?? '';
+  seeds = (): unknown[] => this.assignments('db').flatMap(({ is_seed: isSeed, slot }) => (isSeed ? slot : []));
+  reasons = (): string[] => this.status('db')?.blocked.map(({ reason }) => reason) ?? [];
+}
+
+test('slot 0 of a single server is the seed, and the others start only once it is the primary', () => {
+  const cluster = new Members(3);
+  assert.deepEqual([cluster.nodeOf(0), cluster.seeds(), cluster.status('db')?.ready], ['n0', [0], 3]);
+  cluster.elects = false;
+  cluster.put('service', serverOf('app:3', 'upgraded'));
+  cluster.settle();
+  assert.deepEqual([cluster.seeds(), cluster.placesOf(), cluster.reasons()], [[0], ['n0'], ['member_waits', 'member_waits']]);
+  assert.equal(cluster.fewestReady, 0);
+});
+
+test('a first replicated revision that fails does not return to the single server', () => {
+  const cluster = new RestoringCluster([withData('db')]);
+  cluster.becomesReady = () => false;
+  cluster.put('service', { ...serverOf(), update: { auto_rollback: true } });
+  cluster.wait(700);
+  assert.deepEqual([cluster.status('db')?.rollout?.state, cluster.assignments('db').map(({ run }) => run?.image)], ['failed', ['app:2']]);
+});
+
+test('an update replaces one member at a time, the primary last, and none is a seed', () => {
+  const cluster = new Members(3);
+  cluster.put('service', serverOf('app:3'));
+  cluster.settle();
+  assert.deepEqual([cluster.events, cluster.fewestReady, cluster.seeds()], [['stop 1', 'stop 2', 'stop 0', 'primary 1'], 2, []]);
+  cluster.events.length = 0;
+  cluster.put('service', { ...serverOf('app:3'), stopped: true });
+  cluster.settle();
+  assert.deepEqual(cluster.events, ['stop 2', 'stop 1', 'primary 0', 'stop 0']);
+});
+
+test('without a spare, a drain stops a member and copies nothing; a second drain waits for its return', () => {
+  const cluster = new Members(3);
+  const [one, two] = [cluster.nodeOf(1), cluster.nodeOf(2)];
+  cluster.intend(one, 'draining');
+  cluster.intend(two, 'draining');
+  assert.deepEqual([cluster.events, cluster.moves(), cluster.reasons().sort()], [['stop 1'], [], ['member_absent', 'member_needed']]);
+  cluster.intend(one, 'active');
+  assert.deepEqual([cluster.events, cluster.nodeOf(1), cluster.fewestReady], [['stop 1', 'stop 2'], one, 2]);
+});
+
+test('a drained member starts empty on a spare node, unless the drain leaves its data', () => {
+  const cluster = new Members(4);
+  cluster.ends = () => undefined;
+  cluster.intend('n0', 'draining', { leave_data: true });
+  assert.deepEqual([cluster.homeOf(), cluster.orders()], ['n0', []]);
+  cluster.intend('n0', 'draining', { leave_data: false });
+  assert.deepEqual([cluster.status('db')?.ready, cluster.seeds(), cluster.moves()], [3, [], []]);
+  const orders = cluster.orders().map(({ node_id: id, step, task, volumes }) => [id, task, step, volumes[0]?.source]);
+  assert.deepEqual(orders, [['n0', 'outdate', 'commit', 'data']]);
+});
+
+test('a lost member is rebuilt only while another one is the primary, and does not return with its node', () => {
+  const cluster = new Members(4);
+  cluster.elects = false;
+  cluster.die('n0');
+  cluster.wait(600);
+  assert.deepEqual([cluster.homeOf(), cluster.reasons()], ['n0', ['member_lost']]);
+  cluster.elects = true;
+  cluster.settle();
+  cluster.live('n0');
+  cluster.settle();
+  assert.deepEqual([cluster.placesOf().sort(), cluster.seeds(), cluster.orders()], [['n1', 'n2', 'n3'], [], []]);
+});
+
+test('without a spare, a lost member waits for its node, and continues on its copy', () => {
+  const cluster = new Members(3);
+  cluster.die('n0');
+  cluster.wait(600);
+  assert.deepEqual([cluster.reasons(), cluster.orders()], [['member_absent'], []]);
+  cluster.live('n0');
+  cluster.settle();
+  assert.equal(cluster.status('db')?.ready, 3);
+});
+
+test('a member whose copy is missing starts empty on its node', () => {
+  const cluster = new Members(3);
+  const record = cluster.tables.volumes.get('db')?.get('1')?.record ?? assert.fail();
+  const copies = { 'data.slot-1': 'abc' };
+  cluster.put('volume', { ...record, copies }, 'db', '1');
+  cluster.put('assignment', { ...(cluster.assignments('db').find(({ slot }) => slot === 1) ?? assert.fail()), copies });
+  cluster.becomesReady = ({ reason_code: code }) => code === undefined;
+  const reason = { reason: 'missing', reason_code: 'copy_missing', reason_details: { problem: 'missing', volumes: ['data.slot-1'] } };
+  cluster.change(1, { state: 'unhealthy', ...reasonFieldsOf(reason) });
+  cluster.settle();
+  assert.deepEqual([cluster.events, cluster.nodeOf(1), cluster.status('db')?.ready], [['stop 1'], record.node_id, 3]);
+});
+
+test('once the lost slots are released, the last member becomes the seed, and returning nodes set their copies aside first', () => {
+  const cluster = new Members(3);
+  const lost = [cluster.nodeOf(0), cluster.nodeOf(1)];
+  cluster.elects = false;
+  for (const id of lost) cluster.die(id);
+  cluster.wait(600);
+  for (const slot of ['0', '1']) cluster.delete(cluster.key('volume', 'db', slot));
+  cluster.elects = true;
+  cluster.settle();
+  assert.deepEqual([cluster.seeds(), cluster.placesOf().length], [[2], 1]);
+  cluster.ends = () => undefined;
+  for (const id of lost) cluster.intend(id, 'active', { volumes: ['data', 'data.slot-1'] });
+  for (const id of lost) cluster.live(id);
+  cluster.settle();
+  assert.deepEqual([cluster.placesOf().length, cluster.orders().length > 0], [1, true]);
+  cluster.ends = () => 'done';
+  cluster.settle();
+  assert.equal(cluster.status('db')?.ready, 3);
+});
+
+test('only slot 0 is backed up; its restore stops all members, and makes it the seed', () => {
+  const cluster = new Members(3);
+  cluster.put('service', serverOf('app:3'));
+  cluster.settle();
+  assert.deepEqual([[...(cluster.tables.backups.get('db')?.keys() ?? [])], cluster.seeds()], [['0'], []]);
+  const restoredAt = timestamp(cluster.nowMs);
+  assert.equal(cluster.restore(), undefined);
+  cluster.asleep.add(cluster.nodeOf(2));
+  cluster.settle();
+  assert.deepEqual(cluster.placesOf(), []);
+  cluster.asleep.clear();
+  cluster.settle();
+  assert.deepEqual([cluster.fewestReady, cluster.seeds(), cluster.status('db')?.ready], [0, [0], 3]);
+  assert.ok([1, 2].every((slot) => (cluster.tables.volumes.get('db')?.get(String(slot))?.record.created_at ?? '') > restoredAt));
+});
+
+test('after a total loss, only slot 0 waits for a restore, or none if a copy is left', () => {
+  const cluster = new Members(3);
+  const removed = (...lost: string[]) =>
+    lossWrites(cluster.tables, new Set(lost), { nodeId: 'n9', isIngress: false }).flatMap(({ key, record }) =>
+      key.includes('/volumes/') && !record ? key.at(-1) : [],
+    );
+  assert.deepEqual(removed('n0', 'n1', 'n2'), ['1', '2']);
+  assert.deepEqual(removed('n0', cluster.nodeOf(1)), ['0', '1']);
+});

@@ -1,0 +1,346 @@
+// The program of each member of a replicated PostgreSQL server: it starts the server's etcd and Patroni (ADR 33). Pure.
+// Guarantees: it elects and promotes no primary. Only a seed without peers founds an etcd, and runs initdb only in a new slot 0: Patroni has
+// no `bootstrap` section. It deletes only the files of a standby, and only while a primary runs that does not count on that standby.
+
+/** Patroni's settings at the founding. A user changes them later with `patronictl edit-config`. */
+export const patroniSettings = {
+  // The least that Patroni 4 allows.
+  ttl: 20,
+  loop_wait: 2,
+  retry_timeout: 8,
+  primary_start_timeout: 30,
+  failsafe_mode: true,
+  synchronous_mode: true,
+  // The synchronous standby has every acknowledged write, however much other WAL it lacks.
+  maximum_lag_on_failover: Number.MAX_SAFE_INTEGER,
+  ignore_slots: [{ type: 'physical' }, { type: 'logical' }],
+  postgresql: {
+    use_pg_rewind: true,
+    remove_data_directory_on_rewind_failure: true,
+    // The slot of a lost member would fill the disk.
+    use_slots: false,
+    parameters: {
+      wal_keep_size: '1GB',
+      wal_sender_timeout: '10s',
+      wal_receiver_timeout: '10s',
+      hot_standby_feedback: 'on',
+      synchronous_commit: 'on',
+    },
+  },
+};
+
+export const memberPorts = { patroni: 8008, etcd: 2379, etcdPeers: 2380 };
+
+export const memberFiles = {
+  script: '/usr/local/lib/photoncloud-member.py',
+  patroni: '/tmp/patroni.json',
+  /** Exists once the member has been the primary, or has caught up with it. */
+  caughtUp: '/tmp/caught-up',
+};
+
+/**
+ * Starts Patroni. Until 3.0.2, which Debian 12 has, a primary that returns from a cut overwrites the lock of its successor, whose writes
+ * are then lost. Later versions compare the name in the lock first, as this does.
+ */
+const launcher = `from patroni.version import __version__ as version
+if [int(part) for part in version.split('.')[:3]] < [3, 0, 3]:
+    from patroni.dcs.etcd3 import Etcd3, Etcd3Error, base64_encode
+    def update_leader(self):
+        lock = {'key': base64_encode(self.leader_path), 'value': base64_encode(self._name)}
+        try:
+            self.retry(self._do_refresh_lease, True)
+            leader = self.cluster and self.cluster.leader
+            if leader and leader.session == self._lease: return True
+            return bool(self.retry(self._client.txn, {**lock, 'target': 'VALUE'}, {'request_put': {**lock, 'lease': self._lease}}))
+        except Exception as error: raise Etcd3Error(str(error))
+    Etcd3._update_leader = update_leader
+from patroni.__main__ import main
+main()`;
+
+const common = String.raw`import glob, http.client, json, os, pwd, re, shutil, signal, subprocess, sys, time
+
+HOSTS = os.environ['MEMBER_HOSTS'].split()
+SLOT = int(os.environ['PHOTONCLOUD_SLOT'])
+SEED = os.environ.get('PHOTONCLOUD_SEED')
+HOST, NAME, LOCAL = HOSTS[SLOT], f'member{SLOT}', '127.0.0.1'
+PEER_URL = f'http://{HOST}:${memberPorts.etcdPeers}'
+PASSWORD = os.environ['POSTGRES_PASSWORD']
+DATA = os.environ['PGDATA'].rstrip('/')
+ROOT = os.path.dirname(DATA)
+KEYS = '/service/postgres'
+# It is in the container, so it outlives the files of the volume.
+ETCD_ID = '/tmp/etcd-id'
+programs, said = {}, None
+
+def say(text):
+    global said
+    if text != said: print(text, flush=True)
+    said = text
+
+def pause(seconds=1):
+    for name, program in programs.items():
+        if program.poll() is not None: sys.exit(f'{name} exited with code {program.returncode}')
+    time.sleep(seconds)
+
+def read(path):
+    try:
+        with open(path, errors='replace') as file: return file.read()
+    except OSError: return ''
+
+def write(path, text, mode='w'):
+    with open(path, mode) as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+
+def output(*command, **env):
+    done = subprocess.run(command, capture_output=True, text=True, env={**os.environ, **env})
+    return done.stdout.strip() if done.returncode == 0 else None
+
+def etcd(host, *words):
+    return output('etcdctl', f'--endpoints={host}:${memberPorts.etcd}', '--command-timeout=3s', *words, ETCDCTL_API='3')
+
+def etcd_members(host):
+    return json.loads(etcd(host, 'member', 'list', '-w', 'json') or '{}').get('members', [])
+
+def patroni(host, path, method='GET', body=None, timeout=5):
+    connection = http.client.HTTPConnection(host, ${memberPorts.patroni}, timeout=timeout)
+    try:
+        connection.request(method, path, body and json.dumps(body))
+        response = connection.getresponse()
+        text = response.read()
+        return None if response.status != 200 else json.loads(text) if method == 'GET' else True
+    except (OSError, ValueError, http.client.HTTPException): return None
+    finally: connection.close()
+
+def find_peer(path='/primary', timeout=5):
+    for host in HOSTS:
+        # With the dot, no search domain answers for a slot that the server lacks.
+        status = host != HOST and patroni(f'{host}.', path, timeout=timeout)
+        if status: return host, status
+    return None, {}
+
+def streaming(status):
+    return [one['application_name'] for one in status.get('replication', [])
+            if one['state'] == 'streaming' and one['application_name'].startswith('member')]
+
+def sync_state(host):
+    text = etcd(host, 'get', f'{KEYS}/sync', '--print-value-only')
+    return json.loads(text) if text else {}
+
+def needs_nothing_here(primary, status):
+    # Patroni may promote a member that this key names, whatever data it has. Without a standby, no write is acknowledged meanwhile.
+    state = sync_state(primary)
+    return state.get('leader', NAME) != NAME and (NAME not in json.dumps(state) or not streaming(status))
+
+def await_primary():
+    while True:
+        host, status = find_peer()
+        if host and needs_nothing_here(host, status): return
+        say('waiting for a primary to clone')
+        pause()
+`;
+
+const start = String.raw`
+def prepare():
+    user = pwd.getpwnam('postgres')
+    os.makedirs(ROOT, exist_ok=True)
+    if os.getuid() == 0:
+        os.chown(ROOT, user.pw_uid, user.pw_gid)
+        os.initgroups('postgres', user.pw_gid)
+        os.setgid(user.pw_gid)
+        os.setuid(user.pw_uid)
+    os.environ.update(HOME='/tmp', PATH=f"/usr/lib/postgresql/{os.environ.get('PG_MAJOR')}/bin:{os.environ['PATH']}")
+    os.chdir('/')
+    # A single server has its files at the root of the volume. PG_VERSION moves last, so that an interrupted move continues.
+    if os.path.exists(f'{ROOT}/PG_VERSION'):
+        os.makedirs(DATA, 0o700, exist_ok=True)
+        for name in sorted(os.listdir(ROOT), key=lambda name: name == 'PG_VERSION'):
+            if f'{ROOT}/{name}' != DATA: os.rename(f'{ROOT}/{name}', f'{DATA}/{name}')
+    # In a new container, another process may have the number of the previous server.
+    for path in ('${memberFiles.caughtUp}', f'{DATA}/postmaster.pid'):
+        if os.path.exists(path): os.remove(path)
+
+def initialize():
+    if SLOT != 0 or os.path.exists(f'{ROOT}/etcd'):
+        sys.exit(f'could not continue with this member alone: {DATA} has no database. Restore a backup')
+    fresh = f'{DATA}.new'
+    shutil.rmtree(fresh, ignore_errors=True)
+    command = ['docker-entrypoint.sh', 'postgres', '-c', f'listen_addresses={LOCAL}']
+    programs['postgres'] = subprocess.Popen(command, env={**os.environ, 'PGDATA': fresh})
+    while output('pg_isready', '-h', LOCAL) is None: pause(0.2)
+    stop('postgres')
+    os.rename(fresh, DATA)
+
+def start_etcd(peers=(PEER_URL,), state='existing'):
+    flags = {
+        'name': HOST, 'data-dir': f'{ROOT}/etcd', 'logger': 'zap', 'log-level': 'error', 'pre-vote': 'true',
+        'auto-compaction-retention': '1', 'snapshot-count': '10000',
+        'listen-client-urls': 'http://0.0.0.0:${memberPorts.etcd}', 'advertise-client-urls': f'http://{HOST}:${memberPorts.etcd}',
+        'listen-peer-urls': 'http://0.0.0.0:${memberPorts.etcdPeers}', 'initial-advertise-peer-urls': PEER_URL,
+        'initial-cluster': ','.join(f"{url.split('/')[2].split(':')[0]}={url}" for url in peers),
+        'initial-cluster-state': state, 'initial-cluster-token': SEED or NAME,
+    }
+    env = {**os.environ, 'ETCD_UNSUPPORTED_ARCH': 'arm64'} if os.uname().machine == 'aarch64' else None
+    programs['etcd'] = subprocess.Popen(['etcd', *(f'--{name}={value}' for name, value in flags.items())], env=env)
+
+def found():
+    if not os.path.exists(f'{DATA}/PG_VERSION'): initialize()
+    say('founding the etcd of this server')
+    shutil.rmtree(f'{ROOT}/etcd', ignore_errors=True)
+    start_etcd(state='new')
+    settings = json.loads('${JSON.stringify(patroniSettings)}')
+    parameters = settings['postgresql']['parameters']
+    parameters.update(json.loads(read(f'{DATA}/patroni.dynamic.json') or '{}').get('postgresql', {}).get('parameters', {}))
+    # Patroni would replace these by its defaults.
+    for name in ('max_connections max_locks_per_transaction max_prepared_transactions max_worker_processes max_wal_senders '
+                 'max_replication_slots track_commit_timestamp wal_level').split():
+        parameters[name] = subprocess.check_output(['postgres', '-C', name], text=True).strip()
+    parameters['max_wal_senders'] = max(16, int(parameters['max_wal_senders']))
+    tuned = read(f'{DATA}/postgresql.auto.conf')
+    if re.search(r"(?mi)^synchronous_commit = '(?!on|remote_apply)", tuned):
+        print('resetting synchronous_commit, with which a failover would lose writes', flush=True)
+        write(f'{DATA}/postgresql.auto.conf', "synchronous_commit = 'on'\n", 'a')
+    rule = '\nhost replication postgres all md5\n'
+    if rule not in read(f'{DATA}/pg_hba.conf'): write(f'{DATA}/pg_hba.conf', rule, 'a')
+    while etcd(LOCAL, 'put', f'{KEYS}/config', json.dumps(settings)) is None: pause(0.2)
+    subprocess.check_call(['sync', '-f', ROOT])
+    write(f'{ROOT}/seed', SEED)
+
+def own_members(host):
+    return {f"{one['ID']:x}": one for one in etcd_members(host) if PEER_URL in one['peerURLs']}
+
+def join():
+    os.makedirs(f'{ROOT}/etcd', 0o700, exist_ok=True)
+    while True:
+        pause()
+        primary, status = find_peer()
+        if not primary:
+            say('waiting for a primary to clone')
+            continue
+        previous = own_members(primary)
+        if read(ETCD_ID) and read(ETCD_ID) not in previous:
+            say('another instance has replaced this member')
+            continue
+        say('joining the etcd of this server, once all of its other members answer')
+        write(ETCD_ID, '')
+        # This also ends a predecessor that still runs.
+        for number in previous: etcd(primary, 'member', 'remove', number)
+        # A learner has no vote, so a join that fails costs no quorum. etcd allows one at a time.
+        if not needs_nothing_here(primary, status) or any(one.get('isLearner') for one in etcd_members(primary)): continue
+        added = etcd(primary, 'member', 'add', HOST, '--learner', f'--peer-urls={PEER_URL}', '-w', 'json')
+        if added: break
+    shutil.rmtree(f'{ROOT}/etcd')
+    start_etcd([one['peerURLs'][0] for one in json.loads(added)['members']])
+
+def await_quorum():
+    while etcd(LOCAL, 'get', KEYS) is None:
+        # Its files are damaged or outdated.
+        if programs['etcd'].poll() is not None:
+            del programs['etcd']
+            join()
+        say('waiting for a majority of the members')
+        primary, _ = find_peer()
+        for number, one in own_members(primary).items() if primary else []:
+            if one.get('isLearner'): etcd(primary, 'member', 'promote', number)
+        time.sleep(0.5)
+    write(ETCD_ID, ''.join(own_members(LOCAL)))
+
+def start_patroni():
+    write('${memberFiles.patroni}', json.dumps({
+        'scope': 'postgres', 'name': NAME,
+        'log': {'level': 'WARNING', 'traceback_level': 'DEBUG'},
+        # So a member that its etcd has removed can do nothing.
+        'etcd3': {'host': f'{LOCAL}:${memberPorts.etcd}', 'use_proxies': True},
+        'restapi': {'listen': '0.0.0.0:${memberPorts.patroni}', 'connect_address': f'{HOST}:${memberPorts.patroni}'},
+        'postgresql': {
+            'listen': '0.0.0.0:5432', 'connect_address': f'{HOST}:5432', 'data_dir': DATA, 'pgpass': '/tmp/pgpass',
+            'basebackup': {'checkpoint': 'fast'},
+        },
+        'watchdog': {'mode': 'off'},
+    }))
+    logins = {f'PATRONI_{user}_{field}': value for user in ('SUPERUSER', 'REPLICATION')
+              for field, value in (('USERNAME', 'postgres'), ('PASSWORD', PASSWORD))}
+    programs['patroni'] = subprocess.Popen([sys.executable, '-c', '''${launcher}''', '${memberFiles.patroni}'], env={**os.environ, **logins})
+`;
+
+const run = String.raw`
+def has_caught_up():
+    if patroni(LOCAL, '/primary'): return True
+    primary, status = find_peer()
+    settings = NAME in streaming(status) and patroni(primary, '/config')
+    if not settings: return False
+    # The seed accepts writes by itself until the first standby has its data.
+    count = max(1, (len(etcd_members(LOCAL)) - 1) // 2, settings.get('synchronous_node_count', 1))
+    strict = {'synchronous_mode_strict': settings.get('synchronous_mode_strict', True), 'synchronous_node_count': count}
+    if {**settings, **strict} == settings: return bool(sync_state(LOCAL).get('sync_standby'))
+    patroni(primary, '/config', 'PATCH', strict)
+    return False
+
+def awaited_segment():
+    for path in glob.glob('/proc/[0-9]*/cmdline'):
+        title = re.match(r'postgres: postgres: startup +(?:waiting for|recovering) \w{8}(\w{16})', read(path))
+        if title: return title[1]
+
+def clone_if_too_far_behind(segment):
+    primary, status = find_peer()
+    if not primary or NAME in streaming(status): return
+    query = "SELECT min(substr(name, 9)) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'"
+    oldest = output('psql', '-XAt', '-h', primary, '-U', 'postgres', '-c', query, PGPASSWORD=PASSWORD, PGCONNECT_TIMEOUT='5')
+    if oldest and segment < oldest and needs_nothing_here(primary, status):
+        print('cloning the primary again: it no longer has the WAL that this standby needs', flush=True)
+        patroni(LOCAL, '/reinitialize', 'POST', {'force': True})
+
+def watch():
+    segment, checked = None, time.monotonic()
+    while True:
+        pause()
+        if not os.path.exists('${memberFiles.caughtUp}') and has_caught_up(): write('${memberFiles.caughtUp}', '')
+        if time.monotonic() - checked < 15: continue
+        before, segment, checked = segment, awaited_segment(), time.monotonic()
+        if segment and segment == before: clone_if_too_far_behind(segment)
+
+def switch_over():
+    deadline = time.monotonic() + 30
+    while time.monotonic() < deadline and all(program.poll() is None for program in programs.values()):
+        if not streaming(patroni(LOCAL, '/primary') or {}): return
+        say('asking Patroni for a switchover')
+        if patroni(LOCAL, '/switchover', 'POST', {'leader': NAME}, 30): return
+        time.sleep(1)
+
+def stop(name):
+    if name in programs:
+        programs[name].send_signal(signal.SIGINT if name == 'postgres' else signal.SIGTERM)
+        programs[name].wait()
+        del programs[name]
+
+def on_signals(handler):
+    for number in (signal.SIGINT, signal.SIGTERM): signal.signal(number, handler)
+
+on_signals(lambda *_: sys.exit())
+try:
+    prepare()
+    if SEED and read(f'{ROOT}/seed') != SEED and not os.path.exists(ETCD_ID) and not find_peer('/patroni', 2)[0]: found()
+    elif os.path.isdir(f'{ROOT}/etcd/member/wal'): start_etcd()
+    else: join()
+    await_quorum()
+    # A clone gets this file last.
+    if not os.path.exists(f'{DATA}/global/pg_control'):
+        await_primary()
+        shutil.rmtree(DATA, ignore_errors=True)
+    start_patroni()
+    watch()
+finally:
+    on_signals(lambda *_: None)
+    if 'patroni' in programs: switch_over()
+    for name in ('postgres', 'patroni', 'etcd'): stop(name)
+`;
+
+export const memberScript = common + start + run;
+
+/** Passes on the primary, and on a standby that streams. A standby prints a limit of its lag, so that the text seldom changes. */
+export const memberCheck = `[ -e ${memberFiles.caughtUp} ] || { echo 'it is starting, or has not caught up with a primary'; exit 1; }
+lag=$(PATH=/usr/lib/postgresql/$PG_MAJOR/bin:$PATH psql -XAt -U postgres -c "SELECT 'lag up to ' || (4 ^ ceil(log(4, greatest((latest_end_lsn - pg_last_wal_replay_lsn()) / 2 ^ 20, 1)::numeric)))::bigint || ' MiB'
+  FROM pg_stat_wal_receiver WHERE status = 'streaming' UNION ALL SELECT 'accepts writes' WHERE NOT pg_is_in_recovery()") || exit 1
+[ "$lag" ] || { echo 'it does not stream from a primary'; exit 1; }
+echo "note: $lag"`;

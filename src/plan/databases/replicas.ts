@@ -1,0 +1,70 @@
+// The record of a PostgreSQL server with failover: each slot runs Patroni, and a member of an etcd of the server's own (ADR 33). Pure.
+import type { Service } from '#model/core/generated.ts';
+import { partHost, slotVariable } from '#model/network/subsets.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { memberCheck, memberFiles, memberPorts, memberScript } from './member-script.ts';
+import type { Server } from './records.ts';
+
+/** An even number survives no more losses than the odd one below it. */
+export const memberCounts: readonly number[] = [3, 5];
+
+export const memberBuild = `apt-get update
+DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends patroni python3-etcd etcd-server etcd-client
+rm -rf /var/lib/apt/lists/*
+patroni --version
+ETCDCTL_API=3 etcdctl member add --help | grep -q learner || { echo 'failover needs etcd 3.4: use an image of Debian 12 or newer'; exit 1; }`;
+
+/** Returns why a server can't have replicas; undefined if it can. */
+export function whyNoReplicas({ engine, image, service: { run = {} }, version: [major = 0] }: Server): string | undefined {
+  if (engine.dumps !== 'postgres') return 'only PostgreSQL has failover; MariaDB, Valkey and Redis have one instance';
+  if (major < 14) return 'failover needs PostgreSQL 14 or newer';
+  if (/:[^/]*alpine/.test(image)) return 'Patroni is installed with apt, which an Alpine image lacks';
+  if (replicatedVolumeOf(run)) return undefined;
+  if (run.command ?? run.args ?? run.env?.['PGDATA'] ?? run.build)
+    return 'it has its own command, args, build or PGDATA. Set parameters with ALTER SYSTEM, and remove these fields';
+  if (run.publish ?? run.host_port) return 'its published port would lead to one member, and not to the primary. Use a TCP route';
+  if (run.sandbox?.read_only_root) return 'a member writes to /tmp, which sandbox.read_only_root forbids';
+  return run.volumes?.some(({ target }) => target === engine.dataPath(major)) ? undefined : 'it has no volume at its data directory';
+}
+
+/** Returns the record of a server with this many members. Slot 0 keeps the volume of a single server. Idempotent. */
+export function withReplicas({ engine, service, version: [major = 0] }: Server, replicas: number): Service {
+  const { env, files = [], volumes = [] } = service.run ?? {};
+  const target = engine.dataPath(major);
+  const hosts = Array.from({ length: Math.max(...memberCounts) }, (_, slot) => partHost(service.name, slot));
+  // A container without a slot loads a dump. The shell stays, to collect the processes that Patroni detaches.
+  const start = `[ "$${slotVariable}" ] || ${engine.start}
+python3 ${memberFiles.script} &
+trap 'kill $!; wait $!; exit' INT TERM
+wait $!`;
+  return {
+    ...service,
+    replicas,
+    extra_ports: Object.values(memberPorts).map((port) => ({ port })),
+    subsets: [
+      { name: 'primary', port: memberPorts.patroni, path: '/primary' },
+      { name: 'standby', port: memberPorts.patroni, path: '/replica' },
+    ],
+    placement: { ...service.placement, max_per_node: 1 },
+    // A clone may take hours.
+    update: { deadline_s: 86_400, ...service.update },
+    // A machine that reboots keeps its member.
+    disconnect: { replace_after_s: 300, ...service.disconnect },
+    health: { type: 'command', command: ['sh', '-c', memberCheck], interval_s: 3, start_period_s: 300 },
+    run: {
+      ...service.run,
+      build: { script: memberBuild },
+      command: ['sh', '-ec', start],
+      env: {
+        // The files of etcd must be beside the data directory, as they are since PostgreSQL 18.
+        ...(major < 18 && { PGDATA: `${target}/pgdata` }),
+        ...env,
+        MEMBER_HOSTS: hosts.join(' '),
+        PATRONICTL_CONFIG_FILE: memberFiles.patroni,
+      },
+      files: [...files.filter(({ path }) => path !== memberFiles.script), { path: memberFiles.script, content: memberScript }],
+      volumes: volumes.map((one) => (one.target === target ? { ...one, per_slot: true, replicated: true } : one)),
+      stop_timeout_s: 90,
+    },
+  };
+}

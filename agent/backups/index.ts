@@ -1,8 +1,9 @@
-// The handlers of the tasks `backup`, `verify` and `restore`.
+// The handlers of the tasks `backup`, `verify`, `restore`, `archive` and `replay`.
 // Guarantees: the containers, secrets and scratch directories of an order are removed after its step, or by the next agent. Only the
 // directories of a prepared restore stay, until its next step.
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderHandler, OrderHandlers, OrderRun, OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
+import { replayInto, workOnArchive } from './archive.ts';
 import { backUp } from './backup.ts';
 import { commitRestore, prepareRestore, verify } from './restore.ts';
 import { Scratch } from './scratch.ts';
@@ -30,11 +31,13 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
     if (step === 'commit') await commitRestore(context, run);
     await removeOf(run);
     if (step !== 'prepare') return undefined;
-    const result = await prepareRestore(context, run).catch((error: unknown) => removeOf(run).then(() => Promise.reject(error)));
+    const prepare = run.order.archive ? replayInto : prepareRestore;
+    const result = await prepare(context, run).catch((error: unknown) => removeOf(run).then(() => Promise.reject(error)));
     await cleanUp(context, (id) => id === own);
     return result;
   };
   // An order may have begun since the list was made.
   const sweep = (ids: ReadonlySet<string>): Promise<void> => remove((id) => !ids.has(id) && !tools.orderOf(id));
-  return { backup: { run: tidy(backUp), sweep }, verify: { run: tidy(verify) }, restore: { run: restore } };
+  const archive = { run: tidy(workOnArchive) };
+  return { backup: { run: tidy(backUp), sweep }, verify: { run: tidy(verify) }, restore: { run: restore }, archive, replay: archive };
 }

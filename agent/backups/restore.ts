@@ -43,10 +43,12 @@ function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]
 /** Failures of the node, which any backup would meet. */
 const ofNode: readonly ErrorCode[] = ['api_denied', 'disk_full', 'engine_failed', 'image_missing', 'policy_refused', 'timeout'];
 
-/** Verifies a backup. Before it throws, it reports whether the backup may be the cause. */
-export async function verify(context: BackupContext, run: OrderRun): Promise<Progress> {
+export const verify = (context: BackupContext, run: OrderRun): Promise<Progress> => reportingCause(run, () => checkBackup(context, run));
+
+/** Runs a verification. Before it throws, it reports whether the backup may be the cause. */
+export async function reportingCause(run: OrderRun, check: () => Promise<Progress>): Promise<Progress> {
   try {
-    return await checkBackup(context, run);
+    return await check();
   } catch (thrown) {
     run.report({ inconclusive: thrown instanceof ResticUnfinished || ofNode.includes(asPhotonError(thrown).code) });
     throw thrown;

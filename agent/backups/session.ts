@@ -89,6 +89,8 @@ export async function cleanUp({ memory, oneShots }: BackupParts, isSelected: (or
   for (const name of await diskFiles.list(root)) if (isSelected(name.replace(/.*_/, ''))) await memory.remove(`${root}/${name}`);
 }
 
+export const cacheOf = ({ data_dir: directory }: AgentConfig): string => `${directory}/restic-cache`;
+
 const shortestSecret = 4;
 
 export class Session {
@@ -104,16 +106,16 @@ export class Session {
   #hidden: string[] = [];
   #container: Promise<{ spec: UnitSpec; described: Described }> | undefined;
 
-  /** Opens the repository. */
-  static async open(context: BackupContext, run: OrderRun, purpose: 'read' | 'write'): Promise<Session> {
+  /** Opens the repository. `append` writes without a check that it opens, which costs more than a small backup. */
+  static async open(context: BackupContext, run: OrderRun, purpose: 'read' | 'write' | 'append'): Promise<Session> {
     const { app, order_id: id, repository, task } = run.order;
     if (!app || !repository) throw new PhotonError('invalid_record', `an order of the task ${task} needs an app and a repository`);
     // Only a backup has one: a verification must read the repository itself.
-    const cache = purpose === 'write' ? `${context.config.data_dir}/restic-cache` : undefined;
+    const cache = purpose === 'read' ? undefined : cacheOf(context.config);
     const server = isRemote(repository) ? context.reachRepository(id, run.signal) : undefined;
     const session = new Session(context, run, { app, repository, keys: await context.askKeys(id), cache, server });
-    // The app is stopped, and the previous step has opened it.
-    if (run.order.step === 'final') return session;
+    // In the step `final`, the app is stopped, and the previous step has opened it.
+    if (run.order.step === 'final' || purpose === 'append') return session;
     if (server) await openThroughController(server);
     else await session.#withTarget(async () => session.restic.open(purpose), purpose === 'read');
     return session;

@@ -162,3 +162,15 @@ test('a forged index makes no prune delete good data, even if it arrives during 
   await t.test('restic 0.14', () => forgeIndex('/usr/bin/restic'));
   await t.test('restic 0.18', () => forgeIndex(condaProgram('restic')));
 });
+
+test('a prune that names the snapshots to keep deletes the others, except later ones', async () => {
+  const { password, repository, server } = await node();
+  await openThroughController(server);
+  const restic = new Restic(repository, { password }, { server });
+  const save = async (): Promise<string> => (await restic.backup({ name: 'f', content: randomBytes(9) })).id;
+  const [saved] = [await save(), await save()];
+  const since = new Date().toISOString();
+  const later = await save();
+  const staying = await new Repository(rclones, repository, { ...keys, password }).prune({ forget: [], keep: [saved], saved, since });
+  assert.deepEqual([staying, (await restic.snapshots()).length], [[later, saved], 2]);
+});

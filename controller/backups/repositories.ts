@@ -42,6 +42,8 @@ export class Repositories {
   /** Each restic needs about 100 MB, and all schedules may be due at once. */
   readonly #opening = new PQueue({ concurrency: 4 });
   readonly #pruning = new PQueue({ concurrency: 4 });
+  /** An archive gets no WAL meanwhile, so it must not wait for the prunes of dumps. */
+  readonly #pruningArchives = new PQueue({ concurrency: 4 });
 
   constructor(options: RepositoriesOptions) {
     this.#options = options;
@@ -81,7 +83,9 @@ export class Repositories {
   /** Prunes as `Repository.prune`. */
   prune(prune: Prune, signal: AbortSignal): Promise<string[]> {
     const ended = AbortSignal.any([signal, this.#closed.signal]);
-    return this.#pruning.add(async () => (await this.#repository(prune.repository, ended)).prune(prune));
+    return (prune.keep ? this.#pruningArchives : this.#pruning).add(async () =>
+      (await this.#repository(prune.repository, ended)).prune(prune),
+    );
   }
 
   close(): void {

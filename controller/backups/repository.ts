@@ -5,8 +5,8 @@ import { open, rm } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, VolumeOrder } from '#model/core/generated.ts';
-import { type Prune, unfinishedTag } from '#model/backups/backups.ts';
-import { repositoryAccessOf } from '#plan/backups/node-access.ts';
+import { isSurplus, type Prune, unfinishedTag } from '#model/backups/backups.ts';
+import { addsBackups, repositoryAccessOf } from '#plan/backups/node-access.ts';
 import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
 import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';
 import type { Rclones } from './rclone.ts';
@@ -32,7 +32,7 @@ export class Repository {
   /** Checks that the repository opens. Creates a missing one for a backup. Throws as `Restic.open`. */
   async open(task: VolumeOrder['task']): Promise<void> {
     const restic = this.#restic({});
-    await restic.open(task === 'backup' ? 'write' : 'read');
+    await restic.open(addsBackups(task) ? 'write' : 'read');
     if (task === 'verify') await restic.unlock();
     await list(this.#appendOnly, 'keys');
   }
@@ -42,6 +42,8 @@ export class Repository {
     const access = repositoryAccessOf(task, request.method, request.path);
     if (access === 'refuse') throw denied('a node may only read its repository, and add to it during a backup');
     if (access === 'ignore') return done;
+    // The lock of a controller that was lost during a prune would stop the WAL for half an hour. The planner orders the two.
+    if (task === 'archive' && request.path === '/locks/') return { status: 200, body: [Buffer.from('[]')] };
     return access === 'read' ? this.#appendOnly(request) : this.#add(request);
   }
 
@@ -82,14 +84,15 @@ export class Repository {
   }
 
   /** Deletes the named snapshots, the unfinished ones, and data that no other one needs. Returns the ids of those that stay. */
-  async prune({ forget, saved }: Pick<Prune, 'forget' | 'saved'>): Promise<string[]> {
+  async prune({ forget, keep, saved, since = '' }: Pick<Prune, 'forget' | 'saved'> & Partial<Prune>): Promise<string[]> {
     // An upload may still be under way, even at another controller. restic must prune by the index files that it has checked.
     const indexes = await list(this.#full, 'index');
     const restic = this.#restic({ server: async (request) => (request.path === '/index/' ? indexes : this.#full(request)) });
     const all = await restic.snapshots();
     const finished = all.filter(({ tags }) => !tags.includes(unfinishedTag)).map(({ id }) => id);
     if (!finished.includes(saved)) return finished;
-    const staying = finished.filter((id) => !forget.includes(id));
+    const surplus = all.flatMap((one) => (forget.includes(one.id) || (keep && isSurplus(one, keep, since)) ? one.id : []));
+    const staying = finished.filter((id) => !surplus.includes(id));
     if (staying.length === all.length) return staying;
     await restic.unlock();
     // restic keeps any one copy of a blob, unread. A forged index could offer garbage as the second copy.

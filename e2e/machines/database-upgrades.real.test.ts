@@ -183,6 +183,18 @@ test('PostgreSQL 18 restores its own backup, and one of version 15, into its dat
   }
 });
 
+test('PostgreSQL 18 is restored to a point in time, from a directory', async () => {
+  const sql = (text: string): Promise<string> => on.ctl('db', 'shell', 'main', '-d', 'app_shop_web', '--', '-Atc', text);
+  const archived = (now: string) =>
+    waitFor('the archive', async () => (/^main can be restored.* to (\S+Z)$/ms.exec(await on.ctl('db', 'list'))?.[1] ?? '') > now);
+  await archived(new Date().toISOString());
+  const at = (await sql('SELECT clock_timestamp()')).trim();
+  await sql('DROP TABLE orders CASCADE');
+  await archived(new Date().toISOString());
+  await on.ctl('db', 'restore', 'main', '--at', at);
+  assert.match(await sql('SELECT text, version() FROM orders'), /^first\|PostgreSQL 18/);
+});
+
 test('a backup from before an upgrade is restored into the new volume', async () => {
   const [id = ''] = /^[0-9a-f]{8}/m.exec(await on.ctl('backup', 'list', 'maria')) ?? [];
   const sql = (text: string): Promise<string> => on.ctl('db', 'shell', 'maria', '-d', 'app_a-blog', '--', '-Ne', text);

@@ -81,6 +81,7 @@ export { handBackStack, waitTakeover } from './stacks/hand-back.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 
 // Databases
+export { startDatabaseRestore } from './databases/restore.ts';
 export { startDatabaseRotation } from './databases/rotate.ts';
 export { allowDatabases, createDatabaseServer, listDatabases } from './databases/servers.ts';
 export { startDatabaseUpgrade } from './databases/upgrade.ts';

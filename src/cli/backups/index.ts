@@ -42,10 +42,11 @@ export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Ar
     .command('access <service>')
     .description('print the repository of SERVICE/SLOT and its password, as variables for restic')
     .option('--target <name>', 'in this target; by default that of the newest backup')
-    .run(async (context, slots, { target }) => {
+    .option('--wal', 'that of the base backups and the WAL of a PostgreSQL server')
+    .run(async (context, slots, { target, wal }) => {
       printText(
         context,
-        await context.ops.readBackupAccess({ slots, target }),
+        await context.ops.readBackupAccess({ slots, target, wal }),
         ({ password, repository }) => `RESTIC_REPOSITORY=${repository}\nRESTIC_PASSWORD=${password}\n`,
       );
     });

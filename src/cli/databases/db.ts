@@ -1,10 +1,11 @@
-// db create|list|allow|disallow|shell|rotate|upgrade|cancel: database servers, and the databases that apps have on them.
+// db create|list|allow|disallow|shell|rotate|upgrade|restore|cancel: database servers, and the databases that apps have on them.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange } from '#model/core/generated.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { followWait } from '#cli/output/wait.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
+import { describeWindow } from '#plan/backups/archives.ts';
 import { parseImage } from '#plan/databases/engines.ts';
 import { positiveNumber, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -48,6 +49,11 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         if (servers.some(({ members }) => members?.length)) context.terminal.out(`\n${membersTableOf(servers, context.terminal.colour)}`);
         for (const { allowed_stacks: stacks, server } of servers)
           if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
+        for (const { archive_problems: problems, server, windows } of servers) {
+          if (windows.length > 0)
+            context.terminal.out(`${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`);
+          for (const problem of problems) context.terminal.out(`${visible(problem)}\n`);
+        }
         for (const { change, problem: text = change, server } of servers)
           if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
       });
@@ -70,6 +76,26 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       return attach(context, instance, { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) }, streams);
     });
   addChanges(db);
+  addRestore(db);
+}
+
+function addRestore(db: Command): void {
+  db.command('restore <server>')
+    .description('restore a PostgreSQL server to a point in time; the data that it replaces is kept')
+    .requiredOption('--at <time>', 'such as 2026-12-01T08:00:00Z or "10 minutes ago"; db list shows the possible times')
+    .option('--as <name>', 'restore into a new server of this name, and leave SERVER as it is')
+    .option('-d, --database <database>', 'restore only this database, as db list names it')
+    .option('--machine-is-off', 'confirm that the machine of the lost node is off')
+    .runOnService(async (context, name, { as, at: time, database, machineIsOff }) => {
+      const started = await context.ops.startDatabaseRestore({ server: name, at: time, as, database, isMachineOff: machineIsOff });
+      const { at, kept_as: kept, server } = started;
+      const { code } = await showChange(context, server, started);
+      if (code !== exitCodes.done) return code;
+      const place = kept === undefined ? 'on its node; see: photoncloud-ctl volume list' : `in the database ${kept}`;
+      const previous = as === undefined ? `; any previous data stays ${place}` : '';
+      printText(context, started, () => `${database ?? server} has the data of ${at}${previous}\n`);
+      return exitCodes.done;
+    });
 }
 
 function addChanges(db: Command): void {
@@ -115,7 +141,7 @@ function addChanges(db: Command): void {
       return exitCodes.done;
     });
   db.command('cancel <server>')
-    .description('cancel the upgrade or the rotation of SERVER, or acknowledge its failure')
+    .description('cancel the upgrade, rotation or restore of SERVER, or acknowledge its failure')
     .runOnService(async (context, server) => {
       printText(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
         changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n',

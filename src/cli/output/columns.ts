@@ -8,6 +8,7 @@ import { meshModeOf } from '#model/network/defaults.ts';
 import { runOf } from '#model/apps/run.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { workOf } from '#plan/databases/change.ts';
 import { statedAccessOf } from '#plan/network/policies/access-policy.ts';
 import { tokenState } from '#plan/nodes/join-admission.ts';
 import { bytesText } from '#model/core/bytes.ts';
@@ -309,6 +310,11 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
     BACKUPS: (r) => String(r.snapshots.length),
     LAST: (r, view) => ageOf(r.snapshots[0]?.at, view.nowMs),
   },
+  archive: {
+    SLOT: (r) => `${r.service}/${r.slot}`,
+    BASES: (r) => String(r.bases.length),
+    BEHIND: (r, view) => ageOf(r.bases.flatMap(({ wal }) => wal)[0]?.until, view.nowMs),
+  },
   'backup-target': { NAME: 'name', LOCATION: (r) => r.storage.location },
   'backup-request': { REQUEST: (r) => `${r.service}/${r.request_id}`, TASK: 'task', ENDED: since('ended_at') },
   rebalance: {
@@ -317,7 +323,7 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
     AGE: since('requested_at'),
   },
   reboot: { MACHINES: (r) => String(r.steps.length), DONE: 'done', STATE: outcomeText },
-  'database-change': { SERVER: 'service', CHANGE: (r) => (r.upgrade ? `upgrade to ${r.upgrade.image}` : 'rotation'), STATE: outcomeText },
+  'database-change': { SERVER: 'service', CHANGE: workOf, STATE: outcomeText },
   takeover: { STACK: 'stack', NODE: 'node_id', PHASE: 'phase', REASON: (r) => r.message ?? r.return_problem ?? r.problem ?? '' },
   'alert-channel': { NAME: 'name', HOST: 'host' },
   'alert-state': { NAME: 'name', OPEN: (r) => String(r.open.length) },

@@ -100,6 +100,22 @@ export const backupReasons = {
     'finish the verification of',
     (slot) => `fix that; it is no fault of the backup. The controller retries, or run photoncloud-ctl backup verify ${slot}`,
   ),
+  // Archives of WAL.
+  archive_stalled: row(
+    { slot: 'text', since: 'text', problem: 'text?' },
+    ({ problem, since, slot }) => `the WAL of ${slot} is not archived since ${since}${problem === undefined ? '' : `: ${problem}`}`,
+    'fix that; the controller retries. Until then, the loss of the data would lose all later writes',
+  ),
+  archive_failed: row(
+    { slot: 'text', work: 'text', problem: 'text' },
+    ({ problem, slot, work }) => `could not ${work} of ${slot}: ${problem}`,
+    'fix that; the controller retries. To do without restores to a point in time, set backup.point_in_time: false',
+  ),
+  archive_gap: row(
+    { slot: 'text', problem: 'text' },
+    ({ problem, slot }) => `the archive of ${slot} has a gap: ${problem}`,
+    'nothing: it continues with a new base backup, and this problem ends after a day. For the times that remain: photoncloud-ctl db list',
+  ),
   // Restores.
   /** With `revision`, the data is restored. */
   held_for_restore: row(

@@ -49,3 +49,8 @@ export function pushCommand(image: string, node: string): string {
 export function loginCommand(registry: string, stack?: string): string {
   return `photoncloud-ctl registry login ${registry} --user USER${stack === undefined ? '' : ` --stack ${stack}`}`;
 }
+
+/** `slot`: `SERVICE` or `SERVICE/SLOT`. */
+export function restoreToTimeCommand(slot: string, at: string): string {
+  return `photoncloud-ctl db restore ${slot.split('/')[0]} --at ${at}`;
+}

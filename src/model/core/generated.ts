@@ -8,6 +8,20 @@
  */
 export type DnsLabel = string;
 /**
+ * Path of a repository in its target. Its password is derived from it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "repository_path".
+ */
+export type RepositoryPath = string;
+/**
+ * The short id of a snapshot of restic.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "snapshot_id".
+ */
+export type SnapshotId = string;
+/**
  * A node id: DNS labels joined by dots, 63 characters at most.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -79,20 +93,6 @@ export type BackupCommand = string[];
  * via the `definition` "run_id".
  */
 export type RunId = string;
-/**
- * Path of a repository in its target. Its password is derived from it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "repository_path".
- */
-export type RepositoryPath = string;
-/**
- * The short id of a snapshot of restic.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "snapshot_id".
- */
-export type SnapshotId = string;
 /**
  * `dump`: a database's dump, and the other files. `sqlite`: consistent copies of SQLite, and the other files. `stopped`: the files of a stopped app. `files`: a copy of changing files.
  *
@@ -499,6 +499,13 @@ export type OldContainers1 = {
   has_kept_hostname?: boolean;
 }[];
 /**
+ * The name of a file of WAL.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "wal_segment".
+ */
+export type WalSegment = string;
+/**
  * A revision of the store.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -522,6 +529,7 @@ export interface Records {
   AlertChannel?: AlertChannel;
   AlertState?: AlertState;
   ApiRequest?: ApiRequest;
+  Archive?: Archive;
   Assignment?: Assignment;
   AuditHead?: AuditHead;
   AuditRecord?: AuditRecord;
@@ -777,6 +785,192 @@ export interface ApiRequest {
    * The result as JSON; absent if it is secret or large.
    */
   result?: string;
+}
+/**
+ * The base backups and the WAL of one slot of a PostgreSQL server: key `backups/archives/{service}/{slot}`. The controller writes it, and keeps it if the server is deleted.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Archive".
+ */
+export interface Archive {
+  service: DnsLabel;
+  /**
+   * Slot of the service, in digits.
+   */
+  slot: string;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  stack?: string;
+  repository: RepositoryPath;
+  /**
+   * The base backups, newest first.
+   *
+   * @maxItems 200
+   *
+   * Items: A base backup. It restores each time from `at` to the `until` of its newest WAL.
+   */
+  bases: {
+    id: SnapshotId;
+    target: DnsLabel;
+    /**
+     * The image of the server at that time.
+     */
+    image: string;
+    /**
+     * The revision that ran.
+     */
+    revision?: string;
+    /**
+     * When it was saved.
+     */
+    at: string;
+    /**
+     * The first one that its replay needs. Absent once it gets no more WAL.
+     */
+    segment?: string;
+    /**
+     * The newest snapshot, and the first one of each hour.
+     *
+     * @maxItems 200
+     */
+    wal: WalSnapshot[];
+    /**
+     * The time to which a verification has replayed it.
+     */
+    verified_until?: string;
+    /**
+     * Its last replay has failed, so it counts only up to `verified_until`.
+     */
+    has_failed?: boolean;
+  }[];
+  /**
+   * The cluster's `epoch` when a node last searched the repository for backups that this record lacks.
+   */
+  epoch?: number;
+  /**
+   * Since when the server needs its WAL archived.
+   */
+  active_since?: string;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  last_order?: string;
+  /**
+   * The WAL since the base backup takes so much space on the node that the next one is due.
+   */
+  is_large?: boolean;
+  /**
+   * Since when old snapshots are being deleted. Other work waits for that.
+   */
+  pruning_since?: string;
+  /**
+   * Why no WAL can be archived now.
+   */
+  obstacle?: string;
+  gap?: ArchiveAttempt;
+  wal?: ArchiveAttempt1;
+  base?: ArchiveAttempt2;
+  verify?: ArchiveAttempt3;
+  prune?: ArchiveAttempt4;
+}
+/**
+ * A snapshot with all WAL since a base backup.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "wal_snapshot".
+ */
+export interface WalSnapshot {
+  id: SnapshotId;
+  /**
+   * The last time that a replay of it reaches, by the server's clock.
+   */
+  until: string;
+}
+/**
+ * When and why WAL was last lost before it was archived.
+ */
+export interface ArchiveAttempt {
+  /**
+   * When it began, or failed.
+   */
+  at: string;
+  /**
+   * Why it failed.
+   */
+  problem?: string;
+  /**
+   * Failed attempts in a row.
+   */
+  failures?: number;
+}
+/**
+ * For the WAL.
+ */
+export interface ArchiveAttempt1 {
+  /**
+   * When it began, or failed.
+   */
+  at: string;
+  /**
+   * Why it failed.
+   */
+  problem?: string;
+  /**
+   * Failed attempts in a row.
+   */
+  failures?: number;
+}
+/**
+ * For a base backup, or the search of the repository.
+ */
+export interface ArchiveAttempt2 {
+  /**
+   * When it began, or failed.
+   */
+  at: string;
+  /**
+   * Why it failed.
+   */
+  problem?: string;
+  /**
+   * Failed attempts in a row.
+   */
+  failures?: number;
+}
+/**
+ * For a verification.
+ */
+export interface ArchiveAttempt3 {
+  /**
+   * When it began, or failed.
+   */
+  at: string;
+  /**
+   * Why it failed.
+   */
+  problem?: string;
+  /**
+   * Failed attempts in a row.
+   */
+  failures?: number;
+}
+/**
+ * For the deletion of old snapshots.
+ */
+export interface ArchiveAttempt4 {
+  /**
+   * When it began, or failed.
+   */
+  at: string;
+  /**
+   * Why it failed.
+   */
+  problem?: string;
+  /**
+   * Failed attempts in a row.
+   */
+  failures?: number;
 }
 /**
  * With its RunSpec, everything that an agent needs to run one instance: key `assignments/{node_id}/{service}/{instance_id}`. The controller writes and deletes it in one transaction with its instance.
@@ -1861,7 +2055,7 @@ export interface BackupRequest {
    */
   slot?: string;
   /**
-   * The backup to verify. Absent: the newest.
+   * The short id of a snapshot of restic.
    */
   snapshot?: string;
   /**
@@ -1877,11 +2071,11 @@ export interface BackupRequest {
    */
   results?: {
     /**
-     * Absent if the service has no data.
+     * Absent if the service has no data. With `-wal`: the archive of that slot.
      */
     slot?: string;
     /**
-     * The backup that was made or verified.
+     * The short id of a snapshot of restic.
      */
     snapshot?: string;
     /**
@@ -2582,6 +2776,10 @@ export interface BackupSettings {
    */
   verify?: string;
   /**
+   * Whether a PostgreSQL server of `db create` also gets base backups and an archive of its WAL, for `db restore`. Default: true.
+   */
+  point_in_time?: boolean;
+  /**
    * Stop all users of the volumes for the last pass of a backup.
    */
   stop?: boolean;
@@ -2860,7 +3058,7 @@ export interface Credential {
   root_expires_at?: string;
 }
 /**
- * The last `db upgrade` or `db rotate` of a database server: key `databases/{service}`. The command writes the request, and the controller carries it out.
+ * The last `db upgrade`, `db rotate` or `db restore` of a database server: key `databases/{service}`. The command writes the request, and the controller carries it out.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "DatabaseChange".
@@ -2936,6 +3134,31 @@ export interface DatabaseChange {
      * The revision of the store at which all services had it.
      */
     written_at?: number;
+  };
+  /**
+   * A restore to a point in time.
+   */
+  restore?: {
+    /**
+     * The time.
+     */
+    at: string;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    move_id?: string;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    from?: string;
+    /**
+     * Instead of a move: the only database that is restored.
+     */
+    database?: string;
+    /**
+     * The revision of the store at which the move had ended. The jobs of the databases run after it.
+     */
+    restored_at?: number;
   };
   /**
    * A user has cancelled it, or acknowledged its failure.
@@ -3919,6 +4142,16 @@ export interface Move {
      */
     at?: string;
     /**
+     * The data is that of the time `at`, from the archive of this slot.
+     */
+    archive?: {
+      service: DnsLabel;
+      /**
+       * Slot of the service, in digits.
+       */
+      slot: string;
+    };
+    /**
      * Name of a new volume that gets the data, or the prefix of several. Nothing stops, and no volume record changes.
      */
     as?: string;
@@ -4696,6 +4929,41 @@ export interface OrderStatus {
    * After a build: the id of the image.
    */
   image?: string;
+  /**
+   * The result of work on an archive.
+   */
+  archive?: {
+    /**
+     * After `base`: the first one that its replay needs.
+     */
+    segment?: string;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    until?: string;
+    /**
+     * After `wal`: the WAL since the base backup takes a tenth of the free space.
+     */
+    is_large?: boolean;
+    /**
+     * After `prune`: those of `keep` that the repository lacks.
+     *
+     * @maxItems 5000
+     */
+    missing?: SnapshotId[];
+    /**
+     * After `find`: the base backups with WAL, newest first.
+     *
+     * @maxItems 200
+     *
+     * Items: One of them, with its newest WAL.
+     */
+    found?: {
+      id: SnapshotId;
+      at: Timestamp;
+      wal: WalSnapshot;
+    }[];
+  };
 }
 /**
  * The snapshot that the agent has saved, verified or restored.
@@ -6599,6 +6867,10 @@ export interface BackupSettings1 {
    */
   verify?: string;
   /**
+   * Whether a PostgreSQL server of `db create` also gets base backups and an archive of its WAL, for `db restore`. Default: true.
+   */
+  point_in_time?: boolean;
+  /**
    * Stop all users of the volumes for the last pass of a backup.
    */
   stop?: boolean;
@@ -6774,6 +7046,8 @@ export interface VolumeOrder {
     | 'backup'
     | 'verify'
     | 'restore'
+    | 'archive'
+    | 'replay'
     | 'take_over'
     | 'hand_back'
     | 'build';
@@ -6894,6 +7168,65 @@ export interface VolumeOrder {
    * RFC 3339 date and time with zone.
    */
   at?: string;
+  /**
+   * Work on the archive of a PostgreSQL server. The task `archive` may add to the repository; `replay` and `restore` only read it. A replay begins with the base backup `snapshot`, and ends at `at`.
+   */
+  archive?: {
+    /**
+     * What the agent does.
+     */
+    work: 'find' | 'base' | 'wal' | 'prune' | 'verify' | 'restore';
+    /**
+     * The volume with the data. It is not in `volumes`, so that other orders need not wait.
+     */
+    source: string;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    since: string;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    after?: string;
+    /**
+     * For `wal`: the base backups that it continues.
+     *
+     * @maxItems 200
+     */
+    bases?: SnapshotId[];
+    /**
+     * For `wal`: the first one that they need.
+     */
+    segment?: string;
+    /**
+     * The short id of a snapshot of restic.
+     */
+    wal?: string;
+    /**
+     * For `wal`: the previous attempt has failed, so the agent checks the repository first.
+     */
+    is_retry?: boolean;
+    /**
+     * For `prune`: the snapshots that stay, besides those after `since`.
+     *
+     * @maxItems 5000
+     */
+    keep?: SnapshotId[];
+    /**
+     * For `verify`: the requests that it answers.
+     *
+     * @maxItems 32
+     */
+    requests?: DnsLabel[];
+    /**
+     * For `restore` in the task `replay`: the database that it replaces in the running server.
+     */
+    database?: string;
+    /**
+     * The new name of the replaced database.
+     */
+    kept_as?: string;
+  };
   containers?: OldContainers1;
   status?: OrderStatus1;
 }
@@ -6961,6 +7294,41 @@ export interface OrderStatus1 {
    * After a build: the id of the image.
    */
   image?: string;
+  /**
+   * The result of work on an archive.
+   */
+  archive?: {
+    /**
+     * After `base`: the first one that its replay needs.
+     */
+    segment?: string;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    until?: string;
+    /**
+     * After `wal`: the WAL since the base backup takes a tenth of the free space.
+     */
+    is_large?: boolean;
+    /**
+     * After `prune`: those of `keep` that the repository lacks.
+     *
+     * @maxItems 5000
+     */
+    missing?: SnapshotId[];
+    /**
+     * After `find`: the base backups with WAL, newest first.
+     *
+     * @maxItems 200
+     *
+     * Items: One of them, with its newest WAL.
+     */
+    found?: {
+      id: SnapshotId;
+      at: Timestamp;
+      wal: WalSnapshot;
+    }[];
+  };
 }
 /**
  * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. `photoncloud-ctl volume move` brings the data to another node.
@@ -7096,6 +7464,26 @@ export interface WaitingMachine {
    * @maxItems 1
    */
   used?: JoinUse[];
+}
+/**
+ * The last attempt at one kind of work on an archive.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "archive_attempt".
+ */
+export interface ArchiveAttempt5 {
+  /**
+   * When it began, or failed.
+   */
+  at: string;
+  /**
+   * Why it failed.
+   */
+  problem?: string;
+  /**
+   * Failed attempts in a row.
+   */
+  failures?: number;
 }
 /**
  * Headers by name.

@@ -43,6 +43,7 @@ export interface RecordByKind {
   'volume-order': t.VolumeOrder;
   'order-report': t.OrderReport;
   backup: t.Backup;
+  archive: t.Archive;
   'backup-target': t.BackupTarget;
   'backup-request': t.BackupRequest;
   credential: t.Credential;
@@ -135,6 +136,7 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   volume: { title: 'Volume', path: 'volumes/{service}/{slot}', aliases: ['volumes', 'vol'], operator: true },
   controller: { title: 'Controller', path: 'controllers/{controller_id}', aliases: ['controllers'] },
   backup: { title: 'Backup', path: 'backups/slots/{service}/{slot}', aliases: ['backups'] },
+  archive: { title: 'Archive', path: 'backups/archives/{service}/{slot}', aliases: ['archives'] },
   'backup-target': { title: 'BackupTarget', path: 'backups/targets/{name}' },
   'backup-request': { title: 'BackupRequest', path: 'backups/requests/{service}/{request_id}' },
   credential: { title: 'Credential', root: 'secrets', path: 'credentials/{type}/{id}' },

@@ -2,6 +2,7 @@
 export { default as alert_channel } from '#schemas/alert-channel.json' with { type: 'json' };
 export { default as alert_state } from '#schemas/alert-state.json' with { type: 'json' };
 export { default as api_request } from '#schemas/api-request.json' with { type: 'json' };
+export { default as archive } from '#schemas/archive.json' with { type: 'json' };
 export { default as assignment } from '#schemas/assignment.json' with { type: 'json' };
 export { default as audit_head } from '#schemas/audit-head.json' with { type: 'json' };
 export { default as audit_record } from '#schemas/audit-record.json' with { type: 'json' };

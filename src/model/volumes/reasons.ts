@@ -2,7 +2,7 @@
 import { failure } from '#model/core/failures.ts';
 import { tieText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
+import { releaseVolumeCommand, restoreCommand, restoreToTimeCommand } from '#model/core/commands.ts';
 
 export const volumeReasons = {
   // Data that keeps an instance on a node.
@@ -45,15 +45,16 @@ export const volumeReasons = {
     (_, { slots, volume }) =>
       `let the machine join again; or make sure that it is off, and restore a backup: ${restoreCommand(volume)} --machine-is-off; or start empty: ${releaseVolumeCommand(...slots)}`,
   ),
-  /** `problem`: why `recover` starts no restore. */
+  /** `problem`: why `recover` starts no restore. `archived_at`: the last time in an archive of WAL, if that is later than the backup. */
   data_on_failed_node: row(
-    { volume: 'text', node: 'text', backup_at: 'text?', problem: 'text?' },
-    ({ backup_at: at, node, problem, volume }) => {
-      const backup = at === undefined ? 'no backup is recorded' : `its last backup is from ${at}`;
+    { volume: 'text', node: 'text', backup_at: 'text?', archived_at: 'text?', problem: 'text?' },
+    ({ archived_at: archivedAt, backup_at: at, node, problem, volume }) => {
+      const last = at === undefined ? 'no backup is recorded' : `its last backup is from ${at}`;
+      const backup = archivedAt === undefined ? last : `its WAL is archived up to ${archivedAt}`;
       return `the data of ${volume} is on node ${node}, which is failed; ${backup}${problem === undefined ? '' : `; recover waits: ${problem}`}`;
     },
-    (_, { volume }) =>
-      `repair the node; or make sure that its machine is off, and restore the data elsewhere: ${restoreCommand(volume)} --machine-is-off`,
+    (_, { archived_at: at, volume }) =>
+      `repair the node; or make sure that its machine is off, and restore the data elsewhere: ${at === undefined ? restoreCommand(volume) : restoreToTimeCommand(volume, at)} --machine-is-off`,
     'critical',
   ),
   data_lost: fact({}, () => 'its data was on a deleted node'),

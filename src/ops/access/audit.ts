@@ -48,12 +48,12 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
   return (limit === undefined ? found : found.slice(-limit)).map(printable);
 }
 
-/** Parses a day, a time, or a duration before now. */
+/** Parses a day, a time with its zone, even as psql prints it, or a duration before now, such as `10m` or `10 minutes ago`. */
 export function parseTime(text: string, nowMs: number, where = '--since'): number {
-  const time = parseTimestamp(text) ?? parseTimestamp(`${text}T00:00:00Z`);
+  const time = parseTimestamp(text.replace(' ', 'T').replace(/:[\d.]+[+-]\d\d$/, '$&:00')) ?? parseTimestamp(`${text}T00:00:00Z`);
   if (time !== undefined) return time;
   try {
-    return nowMs - parseDuration(text, where);
+    return nowMs - parseDuration(text.replace(/ ago$/, '').replaceAll(/ ?(?=([smhd]))(?:second|minute|hour|day)s? ?/g, '$1'), where);
   } catch (cause) {
     throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is neither a time nor a duration`, {
       where,

@@ -59,18 +59,19 @@ export interface BackupAccess {
 }
 
 /**
- * Returns what restic needs to open a repository, besides the keys of its target. The read is audited. Throws `not_found`.
+ * Returns what restic needs to open a repository, besides the keys of its target. `wal`: that of the slot's archive. The read is audited.
+ * Throws `not_found`.
  * @role operator, secret
  */
 export async function readBackupAccess(
   context: SecretsContext,
-  input: { slots: string; target?: string | undefined },
+  input: { slots: string; target?: string | undefined; wal?: boolean | undefined },
 ): Promise<BackupAccess> {
   const { service, slot = '0' } = await slotsNamed(context, input.slots);
-  const { record } = await readValid(context, 'backup', [service, slot]);
+  const { record } = await readValid(context, input.wal ? 'archive' : 'backup', [service, slot]);
+  const [newest] = 'bases' in record ? record.bases : record.snapshots;
   const { tables } = (await readSnapshot(context)).snapshot;
-  const name =
-    input.target ?? record.snapshots[0]?.target ?? backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).target?.name;
+  const name = input.target ?? newest?.target ?? backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).target?.name;
   const { record: target } = await readValid(context, 'backup-target', [name ?? 'default']);
   const { value } = await withSecrets(context, (secrets) => secrets.read(passwordSecret(record.repository)));
   return { repository: resticLocation(repositoryOf(record, target)), password: value.toString() };

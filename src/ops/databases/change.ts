@@ -1,4 +1,4 @@
-// Requests, follows and cancels the upgrade or rotation of a database server. The controller carries it out.
+// Requests, follows and cancels the upgrade, rotation or restore of a database server. The controller carries it out.
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -45,7 +45,7 @@ export async function requestChange(
   context: OpContext,
   { name, stack }: Service,
   { modRevision }: LastChange,
-  request: Pick<DatabaseChange, 'request_id' | 'upgrade' | 'rotation'>,
+  request: Pick<DatabaseChange, 'request_id' | 'upgrade' | 'rotation' | 'restore'>,
 ): Promise<RequestedChange> {
   const since = timestamp(context.clock.now());
   const record = validated('database-change', { service: name, ...(stack !== undefined && { stack }), ...request, since });

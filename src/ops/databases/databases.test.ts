@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { parseTime } from '#ops/access/audit.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { collect, opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
-import { withController } from '#ops/testing/databases.ts';
+import { putArchive, withController } from '#ops/testing/databases.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { jobNameOf, sqlNameOf } from '#plan/databases/records.ts';
 
@@ -396,4 +397,31 @@ test('a deleted server with replicas cannot return as a single one, whose copy m
   const input = { image: 'postgres:17', name: 'old', resources };
   await assert.rejects(ops.createDatabaseServer(context, input), /had more members/);
   await ops.createDatabaseServer(context, { ...input, replicas: 3 });
+});
+
+test('a restore that cannot succeed is refused, and writes nothing', async () => {
+  const context = await start();
+  const at = '2025-12-01T08:30:00Z';
+  const restore = (more: object) => () => ops.startDatabaseRestore(context, { server, at, ...more });
+  await assertRefused(context, restore({}), /it has no backup target/);
+  await putArchive(context, server);
+  for (const [more, message] of [
+    [{ at: '2025-12-01T07:59:59Z', as: 'old' }, /does not have that time/],
+    [{ at: '2025-12-01 10:00:00.002+01' }, /to 2025-12-01T09:00:00.002Z: the archive does not have/],
+    [{ at: '2025-12-01 08:30:00' }, /neither a time nor a duration/],
+    [{ database: 'app_web' }, /it has no database app_web/],
+    [{ database: 'app_web', as: 'old' }, /exclude each other/],
+    [{ as: 'old' }, /no node can take it/],
+    [{}, /node n1, which has the data, does not report/],
+  ] as const)
+    await assertRefused(context, restore(more), message);
+  await assertRefused(context, () => ops.restoreBackup(context, { slots: server, isMachineOff: true }), /its last dump lacks writes/);
+  await assert.rejects(restore({ as: server }), { code: 'already_exists' });
+  await edit(context, server, { run: { ...(await read(context, server)).run, image: 'postgres:16' } });
+  await assertRefused(context, restore({}), /it ran postgres:17 at that time/);
+});
+
+test('a duration before now may be in words', () => {
+  const times = ['10 minutes ago', '1 hour 30 minutes ago', '2 days ago', '1 second ago', '10m'].map((text) => -parseTime(text, 0) / 1000);
+  assert.deepEqual(times, [600, 5400, 172_800, 1, 600]);
 });

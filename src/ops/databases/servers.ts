@@ -25,6 +25,7 @@ import {
   sqlNameOf,
   withAllowedStack,
 } from '#plan/databases/records.ts';
+import { archiveFindings, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
 import { changeFailure, describeChange, explainChange } from '#plan/databases/change.ts';
 import { newPassword } from './provide.ts';
 import { keyIdsOf, modRevisionOf, recordIn } from '#plan/core/entries.ts';
@@ -62,9 +63,15 @@ export function unknownImage(image: string): PhotonError {
  * Creates a database server, or gives one replicas. Returns the secrets, then the service. Throws `invalid_argument`, `already_exists`, and as `writeSecrets`.
  * @role deployer for stacks, changes
  */
-export async function createDatabaseServer(
+export function createDatabaseServer(context: SecretsContext, input: ServerInput): Promise<Written[]> {
+  return writeServer(context, input, {});
+}
+
+/** As `createDatabaseServer`, with further fields of the service. */
+export async function writeServer(
   context: SecretsContext,
   { image, replicas, resources, stack, volume, ...input }: ServerInput,
+  more: Pick<Service, 'stopped'>,
 ): Promise<Written[]> {
   const name = stack === undefined ? input.name : `${stack}-${input.name}`;
   const server = newServer({ name, ...(stack !== undefined && { stack }) }, wholeImage(image), { ...usualResources, ...resources }, volume);
@@ -87,7 +94,7 @@ export async function createDatabaseServer(
     ? { ...existing, service: { ...existing.service, resources: { ...existing.service.resources, ...resources } } }
     : server;
   const manifests = [
-    replicas === undefined ? manifestOf(context, server.service, where) : await replicated(context, base, replicas, found),
+    replicas === undefined ? manifestOf(context, { ...server.service, ...more }, where) : await replicated(context, base, replicas, found),
   ];
   const values: [SecretId, string][] = found ? [] : [[adminSecretOf(server.service), newPassword(context)]];
   if (server.engine.isSingle) values.push([loginsSecretOf(server), newLogin(server, undefined, newPassword(context))]);
@@ -182,10 +189,14 @@ export interface ListedServer {
   state: 'ready' | 'degraded' | 'not ready' | 'stopped' | 'upgrading';
   /** Of a server with replicas, by slot. */
   members?: ListedMember[];
-  /** Why its last upgrade or rotation has failed. */
+  /** Why its last upgrade, rotation or restore has failed. */
   problem?: string;
-  /** Its upgrade or rotation that is under way, or has succeeded within the last day. */
+  /** Its upgrade, rotation or restore that is under way, or has succeeded within the last day. */
   change?: string;
+  /** The times that `startDatabaseRestore` can restore, the oldest first. */
+  windows: RestoreWindow[];
+  /** Why its archive is behind, has a gap, or has failed a verification. */
+  archive_problems: string[];
   /** The stacks whose deployers may create databases on it. */
   allowed_stacks: string[];
   /** `job` creates it. Without `services`, its apps were deleted. */
@@ -195,11 +206,14 @@ export interface ListedServer {
 /** Lists the database servers and their databases. Needs no controller. @role viewer for stacks */
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
-  const [services, found, changes] = await Promise.all([
+  const [services, found, changes, archives, targets] = await Promise.all([
     readRecords(context, 'service'),
     listKind(context, 'service-status'),
     readRecords(context, 'database-change'),
+    readRecords(context, 'archive'),
+    readRecords(context, 'backup-target'),
   ]);
+  const backupTargets = new Map(targets.map((record) => [record.name, { record }]));
   const statuses = new Map(found.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
   const servers = services.flatMap((one) => serverOf(one) ?? []);
   const allMembers = await Promise.all(servers.map(({ service }) => membersOf(context, service)));
@@ -216,6 +230,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       job: jobNameOf(one),
       services: consumersOfDatabase(one, services).map(({ name }) => name),
     }));
+    const own = archives.filter((one) => one.service === service.name && one.stack === service.stack);
     return {
       server: service.name,
       image,
@@ -223,6 +238,8 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       ...(members && { members }),
       ...(problem !== undefined && { problem }),
       ...(text !== undefined && { change: text }),
+      windows: windowsOf(own, { backupTargets }),
+      archive_problems: own.flatMap((one) => archiveFindings(one, own, context.clock.now())).map(({ message }) => message),
       allowed_stacks: allowedStacksOf(service),
       databases,
     };

@@ -165,8 +165,12 @@ function ownerOfCopy(tables: ClusterTables, { name, node }: MarkedCopyInput): { 
 }
 
 /** Writes the record of a new move. Throws `invalid_argument`. */
-export async function createMove(context: OpContext, request: Parameters<typeof newMove>[0]): Promise<MoveStarted> {
-  const move = validated('move', newMove(request, context.random.hex(8), context.clock.now()));
+export async function createMove(
+  context: OpContext,
+  request: Parameters<typeof newMove>[0],
+  seed = context.random.hex(8),
+): Promise<MoveStarted> {
+  const move = validated('move', newMove(request, seed, context.clock.now()));
   const write = { key: keyOf(context.clusterId, 'move', move.service, move.move_id), expect: 0, value: encodeRecord(move) };
   return startedOf(move, true, await commitWrite(context, write));
 }

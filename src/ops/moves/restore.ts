@@ -1,6 +1,7 @@
 // Starts the restore of a backup, which the controller carries out as a move.
 // Guarantees: the service returns to a revision only once all moves have switched, so a restore that fails or is cancelled leaves the
 // revision as it is. If the service can't return, no move starts.
+import { restoreToTimeCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -16,6 +17,7 @@ import { readSnapshot } from '#ops/store/snapshot.ts';
 import { undoRollout, undoTarget, withRevision } from '#ops/apps/rollouts.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
+import { pointAfterDump } from '#plan/backups/archives.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -106,6 +108,12 @@ async function startRestore(
     throw new PhotonError('not_found', 'there is no such service with run, and a restore needs its image and its volumes', {
       where: `service/${name}`,
       next: 'Apply it first. With replicas: 0, it does not start before the restore',
+    });
+  const later = input.isMachineOff && (id ?? at ?? as ?? undo) === undefined ? pointAfterDump(tables, name)?.at : undefined;
+  if (later !== undefined)
+    throw new PhotonError('invalid_argument', `its last dump lacks writes that its archive of WAL has, up to ${later}`, {
+      where: `service/${name}`,
+      next: `To restore them: ${restoreToTimeCommand(name, later)} --machine-is-off. To take a dump anyway, name its ID`,
     });
   const revision = undo && (await checkUndo(context, tables, service, undo));
   const common = { as, at, revision, snapshot: id?.slice(0, 8), target, to, is_source_off: input.isMachineOff };

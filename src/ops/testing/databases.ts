@@ -49,3 +49,12 @@ export async function withController<R>(context: TestOpContext, operation: Async
   }
   return (await ending).result;
 }
+
+/** Gives a server of PostgreSQL 17 an archive of 1 December 2025, from 08:00 to 09:00. */
+export async function putArchive(context: TestOpContext, service: string): Promise<void> {
+  const at = '2025-12-01T08:00:00.000Z';
+  const target = { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: at };
+  await putAs(context, keyOf('demo', 'backup-target', 'far'), target);
+  const bases = [{ id: '4bba301e', target: 'far', image: 'postgres:17', at, wal: [{ id: '14fc713d', until: '2025-12-01T09:00:00.000Z' }] }];
+  await putAs(context, keyOf('demo', 'archive', service, '0'), { service, slot: '0', repository: `demo/_/${service}/0-wal`, bases });
+}

@@ -54,7 +54,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow
       routes.forward_auth.service routes.forward_auth.port routes.forward_auth.path routes.forward_auth.copy_headers
       routes.basic_auth routes.max_body_bytes routes.sticky routes.unavailable_page
-      backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.stop backup.include backup.exclude
+      backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.point_in_time backup.stop backup.include backup.exclude
       backup.keep.last backup.keep.hourly backup.keep.daily backup.keep.weekly backup.keep.monthly
       update.follow.schedule update.follow.time_zone returned_to.revision returned_to.after_number
       update.canary promoted.revision promoted.after_number stopped last_update.number last_update.previous_revision`,
@@ -72,7 +72,8 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   'database-change': {
     harmless: `service stack request_id upgrade.image upgrade.previous_volume cancelled phase since message outcome problem output
       rotation.databases.name rotation.databases.stack rotation.databases.adding rotation.databases.switching rotation.databases.removing
-      rotation.done rotation.written_to rotation.written_at`,
+      rotation.done rotation.written_to rotation.written_at
+      restore.at restore.move_id restore.from restore.database restore.restored_at`,
   },
   policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
 };

@@ -37,6 +37,11 @@ export interface RecordRule<R> {
 const ofCluster = {};
 const ofAll = { isSeen: () => true };
 const ofService = { isSeen: (scope: StackScope, { ids }: Shown) => scope.hasService(ids['service']) };
+/** For a record that outlives its service, whose name another stack may take. */
+const ofItsStack = {
+  isSeen: (scope: StackScope, shown: Shown) =>
+    shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : ofService.isSeen(scope, shown),
+};
 /** Callers of routes: their records list all routed services. */
 const ofInstance = {
   isSeen: (scope: StackScope, shown: Shown) => shown.ids['service'] === reservedService || ofService.isSeen(scope, shown),
@@ -101,7 +106,8 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
       steps: record.steps.filter((step) => servicesOfStep(step).every((name) => scope.hasService(name))),
     }),
   },
-  backup: { isSeen: (scope, shown) => (shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : ofService.isSeen(scope, shown)) },
+  backup: ofItsStack,
+  archive: ofItsStack,
   'backup-request': { ...ofService, toWrite: 'deployer', changeRefusal: () => undefined },
   // The controller changes the records of the stacks that it names.
   'database-change': {

@@ -68,6 +68,12 @@ export function scriptFor(kind: DatabaseKind, step: 'dump' | 'load', directory: 
   return [preambleOf(kind, {}, directory), scripts[kind].login, scripts[kind][step], reportFailures].join('\n');
 }
 
+/** Returns a script of `scripts/archive.ts`, which logs in as a dump does. `variables`: its input. */
+export function archiveScript(body: string, run: Run, variables: Record<string, string | undefined>): Work {
+  const input = Object.entries(variables).map(([name, value = '']) => `${name}=${quoted(value)}`);
+  return { script: [preambleOf('postgres', run, dumpMount.directory), postgres.login, ...input, body, reportFailures].join('\n') };
+}
+
 /** A command as a user wrote it, or a script of this module. */
 export type Work = { command: string[] } | { script: string };
 

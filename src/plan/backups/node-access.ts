@@ -2,6 +2,8 @@
 // Guarantees: no path leaves the repository. Only a backup adds files, and never a key, the configuration or a lock. Nothing is deleted.
 import type { VolumeOrder } from '#model/core/generated.ts';
 
+export const addsBackups = (task: VolumeOrder['task']): boolean => task === 'backup' || task === 'archive';
+
 /**
  * Decides how a node's request to a repository is handled. `ignore`: it succeeds without an effect, because a node's lock could block all
  * later backups, and the planner already orders them.
@@ -12,5 +14,5 @@ export function repositoryAccessOf(task: VolumeOrder['task'], method: string, pa
   if (method === 'GET' || (method === 'HEAD' && !path.endsWith('/'))) return 'read';
   if (name === undefined || folder === 'keys') return 'refuse';
   if (folder === 'locks') return 'ignore';
-  return method === 'POST' && task === 'backup' ? 'add' : 'refuse';
+  return method === 'POST' && addsBackups(task) ? 'add' : 'refuse';
 }

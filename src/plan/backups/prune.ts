@@ -11,7 +11,7 @@ import { isRemote, repositoryOf } from './repository.ts';
 import { whyReadOnly } from './settings.ts';
 import { isMoving } from './slot-data.ts';
 
-const longestMs = 6 * 3_600_000;
+export const longestPruneMs = 6 * 3_600_000;
 
 export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>[]): void {
   const { memory, nowMs, tables } = context.snapshot;
@@ -23,7 +23,7 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
     const id = `${entry.key} ${entry.modRevision}`;
     const end = (reason: string, next: Backup): void => planAction(context, 'backup_advance', entry.key, reason, [replace(entry, next)]);
     const target = tables.backupTargets.get(prune.target)?.record;
-    const isLate = nowMs - (parseTimestamp(prune.since) ?? 0) > longestMs;
+    const isLate = nowMs - (parseTimestamp(prune.since) ?? 0) > longestPruneMs;
     const result = memory.pruned?.get(id) ?? (isLate ? { problem: 'timed out after 6 hours' } : undefined);
     if (prune.since < (tables.meta?.record.restore?.restored_at ?? '')) end('the repository has changed since this record', record);
     else if (result) end('the deletion of old backups has ended', recordAfter(record, prune, result));

@@ -6,6 +6,7 @@ import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { archiveSuffix } from './archives.ts';
 
 type Slot = Pick<Volume, 'service' | 'slot'>;
 
@@ -30,7 +31,8 @@ export function requestBackup(context: PlanContext, service: string, id: string,
 const isOlder = (a: BackupRequest, b: BackupRequest): number =>
   `${a.created_at} ${a.request_id}` < `${b.created_at} ${b.request_id}` ? -1 : 1;
 
-function lacksResult({ ended_at: endedAt, results = [], slot: only }: BackupRequest, slot: string): boolean {
+function lacksResult({ ended_at: endedAt, results = [], slot: only, task }: BackupRequest, slot: string): boolean {
+  if (slot.endsWith(archiveSuffix) && task !== 'verify') return false;
   return endedAt === undefined && (only ?? slot) === slot && !results.some((one) => one.slot === slot);
 }
 

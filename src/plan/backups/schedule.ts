@@ -12,6 +12,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
+import { verifiedSlotOf } from './archives.ts';
 import { advanceAttempt } from './backup-and-verify.ts';
 import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './retention.ts';
 import { planPrunes } from './prune.ts';
@@ -47,10 +48,8 @@ export function planBackups(context: PlanContext): void {
       planRecord(context, entry.key, entry, withoutPlans(record));
   }
   for (const [key, subject] of subjects) if (isKnown && !tables.invalid.has(key)) planSlot(context, key, subject, busy);
-  endRequests(
-    context,
-    [...subjects.values()].map(({ volume }) => volume),
-  );
+  const archives = entriesOf(tables.archives).flatMap(({ record }) => verifiedSlotOf(record) ?? []);
+  endRequests(context, [...[...subjects.values()].map(({ volume }) => volume), ...archives]);
   planPrunes(context, entriesOf(tables.backups).sort(byKey));
   deleteStrayOrders(context);
 }
@@ -176,12 +175,15 @@ function nextRun({ snapshot }: PlanContext, record: Backup | undefined, schedule
   return next;
 }
 
-/** Returns when the next attempt is due. After each failure, the pause doubles, from a minute to an hour. */
+/** Returns the pause before a retry. After each failure, it doubles, from a minute to an hour. */
+export const pauseAfterMs = (failures: number): number => Math.min(3_600_000, 60_000 * 2 ** (failures - 1));
+
+/** Returns when the next attempt is due. */
 export function nextAttemptMs(record: Backup, task: Task): number | undefined {
   const dueMs = parseTimestamp((task === 'backup' ? record.due_at : record.verify_due_at) ?? '');
   const { ended_at: endedAt = '', failures } = record[task] ?? {};
   if (dueMs === undefined || failures === undefined) return dueMs;
-  return Math.max(dueMs, (parseTimestamp(endedAt) ?? 0) + Math.min(3_600_000, 60_000 * 2 ** (failures - 1)));
+  return Math.max(dueMs, (parseTimestamp(endedAt) ?? 0) + pauseAfterMs(failures));
 }
 
 interface Start extends Approach {

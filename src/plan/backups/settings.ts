@@ -27,6 +27,8 @@ export interface EffectiveBackup {
   target: BackupTarget | undefined;
   keep: NonNullable<BackupSettings['keep']>;
   stops: boolean;
+  /** Counts only for a PostgreSQL server of `db create`. */
+  archives: boolean;
 }
 
 export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: SettingsTables): EffectiveBackup {
@@ -35,6 +37,7 @@ export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: Setti
     enabled = true,
     dump = [],
     keep,
+    point_in_time: archives = true,
     schedule = '@daily',
     stop = false,
     target,
@@ -57,6 +60,7 @@ export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: Setti
     target: targets.find(({ name }) => name === (target ?? name)),
     keep: keep ?? { last: 3, daily: 7, weekly: 4, monthly: 6 },
     stops: stop && dump.length === 0,
+    archives,
   };
 }
 

@@ -92,11 +92,12 @@ export function whyNotLoaded(
   return `an earlier revision made the backup ${backup.id}, perhaps with a grant that this one does not use`;
 }
 
-export function approachOf(context: PlanContext, subject: Subject, task: 'backup' | 'verify'): Approach | Obstacle {
+/** `ignoresMoves`: the work may run while a move copies the data, as the app does. */
+export function approachOf(context: PlanContext, subject: Subject, task: 'backup' | 'verify', ignoresMoves = false): Approach | Obstacle {
   const { service, settings, volume } = subject;
   const [{ node_id: node }, slot] = [volume, Number(volume.slot)];
   if (context.nodes.get(node).health !== 'alive') return { problem: `the node ${node}, which has the data, is not alive` };
-  if (isMoving(context, volume)) return { problem: 'its data is being moved or restored', isPassing: true };
+  if (!ignoresMoves && isMoving(context, volume)) return { problem: 'its data is being moved or restored', isPassing: true };
   const hold = holdOn(context, { service: service.name, slot, run: service.run, node_id: node });
   if (hold) return { problem: hold.reason.message, isPassing: true };
   const assignment = assignmentOf(context, volume);

@@ -1,4 +1,4 @@
-// Carries out the upgrades and rotations of database servers (ADR 23). Pure.
+// Carries out the upgrades, rotations and restores of database servers (ADR 23). Pure.
 // Guarantees: all progress is in the record of a change, and each step is one transaction with it. A change writes only records of the stacks
 // that it names, which the API has compared with the roles of its writer. Nothing changes while the server or one of its jobs is invalid.
 import type { Entry } from '#model/store/entry.ts';
@@ -11,6 +11,7 @@ import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { ending, explainChange, type Step } from './change.ts';
 import { serverOf } from './records.ts';
+import { nextOfRestore } from './restore-steps.ts';
 import { nextOfRotation } from './rotation-steps.ts';
 import { jobsOfUpgrades, nextOfUpgrade } from './upgrade-steps.ts';
 
@@ -48,13 +49,14 @@ function advance(context: PlanContext, entry: Entry<DatabaseChange>): void {
 
 function nextStep(context: PlanContext, change: DatabaseChange): Step {
   const { invalid, snapshot } = context;
-  const { rotation, service: name, stack, upgrade } = change;
+  const { restore, rotation, service: name, stack, upgrade } = change;
   const entry = snapshot.tables.services.get(name);
   const server = serverOf(entry?.record);
   if (!entry || !server || entry.record.stack !== stack) return ending(change, `${name} is no longer a database server of the same stack`);
   const broken = [...invalid.services.keys(), ...invalid.partsOf.keys()].find((one) => one === name || isJobOf(one, change));
   if (broken !== undefined) return { change: { ...change, message: `a record of ${broken} is invalid: fix it to continue` } };
   if (upgrade) return nextOfUpgrade(context, { change, upgrade, entry, server });
+  if (restore) return nextOfRestore(context, { change, restore, entry, server });
   return rotation ? nextOfRotation(context, change, rotation, server) : ending(change, 'its record names no work');
 }
 

@@ -1,4 +1,4 @@
-// What upgrades and rotations of a database server share: their record, their steps, and what they wait for. Pure.
+// What upgrades, rotations and restores of a database server share: their record, their steps, and what they wait for. Pure.
 import { sha256Hex } from '#model/core/digest.ts';
 import { age } from '#model/core/duration.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -76,10 +76,14 @@ export function progressOfService({ invalid, snapshot: { tables } }: PlanContext
   return looping ? failedProgressOf(looping, 'crash loop') : unstarted ? failedProgressOf(unstarted, 'not started') : progress;
 }
 
+export function workOf({ restore, upgrade }: DatabaseChange): string {
+  return upgrade ? `upgrade to ${upgrade.image}` : restore ? `restore to ${restore.at}` : 'rotation';
+}
+
 /** Returns what a change does now, or how it has ended, as a reason. */
 export function explainChange(change: DatabaseChange): Explained {
-  const { message: progress = 'waiting for a controller', outcome, problem = '', service, upgrade } = change;
-  const work = upgrade ? `upgrade to ${upgrade.image}` : 'rotation';
+  const { message: progress = 'waiting for a controller', outcome, problem = '', service } = change;
+  const work = workOf(change);
   if (outcome === undefined) return explain('database_changing', { service, work, progress });
   return outcome === 'done' ? explain('database_changed', { service, work }) : explain('database_change_failed', { service, problem });
 }

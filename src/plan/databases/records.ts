@@ -30,6 +30,10 @@ export function serverOf(service: Service | undefined): Server | undefined {
   return service?.metadata?.[marker] === 'server' && parsed ? { service, image, ...parsed } : undefined;
 }
 
+/** Returns the mount at a server's data directory. */
+export const dataVolumeOf = ({ engine, service, version }: Server) =>
+  service.run?.volumes?.find(({ target }) => target === engine.dataPath(version[0] ?? 0));
+
 /** In the `metadata` of a server: the stacks whose deployers may create databases on it, separated by commas. */
 const stacksField = `${marker}.stacks`;
 

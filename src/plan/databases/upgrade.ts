@@ -2,7 +2,7 @@
 // Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
 import type { Run, Service } from '#model/core/generated.ts';
 import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
-import { type Server, volumeNameOf } from './records.ts';
+import { dataVolumeOf, type Server, volumeNameOf } from './records.ts';
 import { marker } from '#model/databases/marker.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 
@@ -16,9 +16,6 @@ export interface Upgrade {
   dump: Service;
   load: Service;
 }
-
-const dataOf = ({ engine, service, version }: Server) =>
-  service.run?.volumes?.find(({ target }) => target === engine.dataPath(version[0] ?? 0));
 
 /** Fails unless the last checkpoint of a member is that of a primary's shutdown, which has no WAL between its start and its record. */
 const hasSeenShutdown = `[ "$(LC_ALL=C pg_controldata | sed -n 's/^Latest checkpoint.* location: *//p' | uniq | wc -l)" = 1 ] ||
@@ -40,7 +37,7 @@ ${work}`;
  */
 export function planDatabaseUpgrade(from: Server, to: Server, { id, node }: { id: string; node: string }): Upgrade | undefined {
   const { engine, service } = from;
-  const previous = dataOf(from);
+  const previous = dataVolumeOf(from);
   if (!previous) return undefined;
   const target = engine.dataPath(to.version[0] ?? 0);
   const next = { ...previous, source: volumeNameOf(service, `data-${to.version.join('.')}-${id}`), target };

@@ -6,6 +6,7 @@ import { age } from '#model/core/duration.ts';
 import type { Move } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { pointAfterDump } from '#plan/backups/archives.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { sourcesOf } from '#plan/backups/slot-data.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
@@ -44,7 +45,8 @@ export function recoverData(context: PlanContext, node: NodeView, underWay: Move
     const problem = asking && !restoring ? recover(context, group, asking, underWay) : undefined;
     const saved = [...(asking ? [asking] : []), ...slots].find((slot) => isSaved(context, slot) || slot === asking);
     if (!saved) continue;
-    const details = { volume: slotName(saved), node: node.id, backup_at: backupOf(tables, saved)?.snapshots[0]?.at, problem };
+    const times = { backup_at: backupOf(tables, saved)?.snapshots[0]?.at, archived_at: pointAfterDump(tables, saved.service)?.at };
+    const details = { volume: slotName(saved), node: node.id, ...times, problem };
     const reason = restoring ? explain('held_for_restore', { to: restoring.to }) : explain('data_on_failed_node', details);
     for (const slot of group.slots) context.moves.waits.set(slotName(slot), reason);
   }
@@ -94,12 +96,21 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
     'move_start',
     key,
     reason,
-    [{ key, record: move, expect: 0 }],
+    [{ key, record: fromArchive(context, move), expect: 0 }],
     [{ key: context.key('liveness', node.id), modRevision: 0 }],
   );
   reserve(context, group, move.to);
   underWay.push(move);
   return undefined;
+}
+
+/** Returns the restore of a database server from its archive, if that has later writes than the dump. */
+function fromArchive({ snapshot: { tables } }: PlanContext, move: Move): Move {
+  const [point, [part, other] = []] = [pointAfterDump(tables, move.service), move.restore?.parts];
+  if (!point || !part || other || part.sources.length > 1) return move;
+  const { archive, at, target } = point;
+  const parts = [{ ...part, target: target.name }];
+  return { ...move, restore: { ...move.restore, parts, at, archive: { service: archive.service, slot: archive.slot } } };
 }
 
 function endOf({ ended_at: at = '' }: Move): number {

@@ -30,6 +30,7 @@ export interface RestoreRequest extends SlotId {
   /** These as in the record. */
   as?: string | undefined;
   at?: string | undefined;
+  archive?: Restore['archive'];
   revision?: string | undefined;
   is_source_off?: boolean | undefined;
   /** It leaves out the paths of `isUnsavedPath`: the caller checks those. */
@@ -129,6 +130,7 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   const restore: Restore = {
     parts,
     ...(at !== undefined && { at }),
+    ...(request.archive && { archive: request.archive }),
     ...(as !== undefined && { as }),
     ...(revision !== undefined && { revision }),
     ...(revision !== undefined && running !== undefined && running !== revision && { held_revision: running }),

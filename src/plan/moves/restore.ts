@@ -9,6 +9,7 @@ import { statusOfStep } from '#model/volumes/orders.ts';
 import { restoreCommand } from '#model/core/commands.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { outsideWindow, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { orderAppOf } from '#plan/backups/dumps.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/slot-data.ts';
@@ -143,7 +144,7 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
   const refusal = move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;
   if (refusal !== undefined) return `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off`;
   const chosen = snapshot ?? (isRemote(target) ? recordedChoice({ context }, part, restore) : undefined);
-  return {
+  const order: VolumeOrder = {
     node_id: move.to,
     order_id: id,
     owner: ownerOf(move),
@@ -166,6 +167,12 @@ function orderOf({ context, move }: Step, restore: Restore, part: RestorePart, i
     // An old backup of the cluster may name a snapshot that is deleted.
     ...(restore.needs_all && isRemote(target) && { at: move.created_at }),
   };
+  if (!restore.archive) return order;
+  const archive = tables.archives.get(restore.archive.service)?.get(restore.archive.slot)?.record;
+  const point = archive && pointOf([archive], tables, at ?? '');
+  // The node may be repacking the directory. A controller interrupts its own prune for the order.
+  if (point && archive.pruning_since !== undefined && !isRemote(point.target)) return undefined;
+  return point ? { ...order, ...replayOf(point, { work: 'restore', source: sources[0] ?? '', since: move.created_at }) } : outsideWindow;
 }
 
 /** Returns whether a volume may start empty for all services that write to it, as a cache may. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { withController } from '#ops/testing/databases.ts';
+import { putArchive, withController } from '#ops/testing/databases.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
@@ -24,6 +24,12 @@ export const tour: Tour = async (ops, context) => {
     sources: ['main-data'],
     created_at: time,
   });
+  await putArchive(context, server);
+  const [window] = (await ops.listDatabases(context))[0]?.windows ?? [];
+  const restore = await ops.startDatabaseRestore(context, { server, at: window?.until ?? '', database: 'app_web' });
+  assert.deepEqual(await ops.cancelDatabaseChange(context, { server }), { changed: true });
+  const cancelled = await withController(context, ops.waitDatabaseChange(context, { server, request_id: restore.request_id }));
+  assert.equal(cancelled.outcome, 'failed');
   const { request_id: id = '' } = await ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' });
   const { change } = await withController(context, ops.waitDatabaseChange(context, { server, request_id: id }));
   assert.equal(change?.upgrade?.previous_volume, 'main-data');

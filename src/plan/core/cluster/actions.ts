@@ -50,6 +50,7 @@ export const clusterActionKinds = {
   backup_advance: 'advance or end a backup or a verification',
   backup_schedule: 'record when the next backup is due',
   backup_request: 'request a backup, or record its result',
+  archive_advance: 'start or end work on the archive of a database server',
   certificate_revoke: 'revoke certificates that are no longer used',
   certificate_delete: 'delete the record of a certificate that is no longer used',
   address_write: 'give a service its virtual address, or release it',

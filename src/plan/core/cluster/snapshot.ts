@@ -59,6 +59,8 @@ export interface ClusterTables {
   readonly orders: Map<string, Map<string, Entry<t.VolumeOrder>>>;
   /** service → slot. */
   readonly backups: Map<string, Map<string, Entry<t.Backup>>>;
+  /** service → slot. */
+  readonly archives: Map<string, Map<string, Entry<t.Archive>>>;
   readonly backupTargets: Map<string, Entry<t.BackupTarget>>;
   /** service → request. */
   readonly backupRequests: Map<string, Map<string, Entry<t.BackupRequest>>>;
@@ -229,6 +231,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     volumes: new Map(),
     orders: new Map(),
     backups: new Map(),
+    archives: new Map(),
     backupTargets: new Map(),
     backupRequests: new Map(),
     databaseChanges: new Map(),
@@ -348,6 +351,7 @@ const nestedTables: { [K in Kind]?: TableName<Map<string, Map<string, Entry<Reco
   volume: 'volumes',
   'volume-order': 'orders',
   backup: 'backups',
+  archive: 'archives',
   'backup-request': 'backupRequests',
 };
 

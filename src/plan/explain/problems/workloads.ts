@@ -2,11 +2,13 @@
 import { desiredOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
-import type { Condition, Service, ServiceInstance } from '#model/core/generated.ts';
+import type { Archive, Backup, Condition, Service, ServiceInstance } from '#model/core/generated.ts';
 import { explain, type ReasonCode } from '#model/explain/reasons.ts';
 import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace } from '#model/core/commands.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+import { archiveFindings } from '#plan/backups/archives.ts';
 import { backupFindings } from '#plan/backups/findings.ts';
 import { settingsTablesOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
@@ -140,7 +142,7 @@ export function jobProblems({ all }: ProblemFacts): ClusterProblem[] {
   });
 }
 
-/** Returns the upgrades and rotations of database servers that have failed. */
+/** Returns the upgrades, rotations and restores of database servers that have failed. */
 export function databaseProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   return validRecordsOf(all, 'database-change').flatMap((change) => {
     const failure = changeFailure(change, nowMs);
@@ -166,12 +168,15 @@ export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
 
 /** Finds failed and overdue backups. They have their own subject, so that their alerts hide none about the service. */
 export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  return validRecordsOf(all, 'backup').flatMap((backup) =>
-    backupFindings(backup, nowMs).map((one) => ({
-      ...clusterProblemOf(`backup/${backup.service}/${backup.slot}`, one),
-      ...(backup.stack !== undefined && { stack: backup.stack }),
-    })),
-  );
+  const about = (kind: string, { service, slot, stack }: Archive | Backup, one: ExplainedReason): ClusterProblem => ({
+    ...clusterProblemOf(`${kind}/${service}/${slot}`, one),
+    ...(stack !== undefined && { stack }),
+  });
+  const archives = validRecordsOf(all, 'archive');
+  return [
+    ...validRecordsOf(all, 'backup').flatMap((backup) => backupFindings(backup, nowMs).map((one) => about('backup', backup, one))),
+    ...archives.flatMap((archive) => archiveFindings(archive, archives, nowMs).map((one) => about('archive', archive, one))),
+  ];
 }
 
 const mostNamed = 5;

@@ -3,6 +3,7 @@ import { changingFilesAdvice } from '#model/backups/words.ts';
 import { age } from '#model/core/duration.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { archiveFindings, archivesOf, describeWindow, windowsOf } from '#plan/backups/archives.ts';
 import { agesOf, backupFindings } from '#plan/backups/findings.ts';
 import { nextAttemptMs } from '#plan/backups/schedule.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
@@ -21,6 +22,10 @@ export function explainBackups(why: Why, name: string): void {
   const volumes = [...tables.volumes.values()].flatMap(recordsOf);
   const unsaved = unsavedData(recordsOf(tables.services), volumes, tables).get(name) ?? [];
   answer.actual.push(...unsaved.map(({ message }) => message));
+  const archives = archivesOf(tables, name);
+  for (const window of windowsOf(archives, tables)) answer.actual.push(`it can be restored to any time ${describeWindow(window)}`);
+  for (const archive of archives)
+    for (const one of archiveFindings(archive, archives, nowMs)) why.block(`archive of ${name}/${archive.slot}`, one);
   const ageOf = (at: string | undefined): string => (at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`);
   for (const [index, record] of records.entries()) {
     const { obstacle, running } = record;

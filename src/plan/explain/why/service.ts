@@ -366,5 +366,6 @@ function explainDatabaseChange(why: Why, name: string): void {
   const [failure, text] = [changeFailure(change, why.snapshot.nowMs), describeChange(change, why.snapshot.nowMs)];
   if (failure) why.block(`service ${name}`, { ...failure, since: change.since });
   if (text !== undefined) why.answer.actual.push(text);
-  if (change.outcome === undefined) why.follow(`the controller continues the ${change.upgrade ? 'upgrade' : 'rotation'}`, 'now');
+  if (change.outcome === undefined)
+    why.follow(`the controller continues the ${change.upgrade ? 'upgrade' : change.restore ? 'restore' : 'rotation'}`, 'now');
 }

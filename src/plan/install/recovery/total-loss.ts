@@ -11,6 +11,7 @@ import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
 import { shellWord } from '#model/core/shell-word.ts';
 import { dayMs, parseTimestamp } from '#model/core/time.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
+import { archivesOf, windowsOf } from '#plan/backups/archives.ts';
 import { networkDataOf } from '#plan/backups/settings.ts';
 import { dataOf } from '#plan/backups/slot-data.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
@@ -253,7 +254,14 @@ export function restoreWarnings(tables: ClusterTables): string[] {
     const isKept = copy && !other && !last.has(slotName(slotOf(copy))) && !lostVolumes(tables).includes(copy);
     return isKept ? `${record.name} continues with the copy on ${copy.node_id}, which may lack the last writes` : [];
   });
-  return [...empty, ...paths, ...alone, ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : []))];
+  const archived = [...new Set(parts.map(({ service }) => service))]
+    .filter((name) => windowsOf(archivesOf(tables, name), tables).length > 0)
+    .filter((name) => !movesOf(tables).findLast(({ record }) => record.service === name && record.switched_at)?.record.restore?.archive)
+    .map(
+      (name) =>
+        `${name} has the data of its last dump. For later writes, see photoncloud-ctl db list, and run db restore ${name} --at TIME`,
+    );
+  return [...empty, ...paths, ...alone, ...archived, ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : []))];
 }
 
 /** A run of `install --restore` on a machine whose store is from an earlier one. */

@@ -36,6 +36,7 @@ import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { planMoves } from '#plan/moves/moves.ts';
 import { planBackups } from '#plan/backups/schedule.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
+import { planArchives } from '#plan/databases/archive.ts';
 import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
 import { advanceTakeovers } from '#plan/stacks/takeover-steps.ts';
 import { advanceRollingReboot } from '#plan/reboots/advance.ts';
@@ -84,6 +85,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   }
   advanceDatabaseChanges(context);
   advanceTakeovers(context);
+  planArchives(context);
   planBackups(context);
   endBuilds(context);
   forgetVolumes(context);

@@ -59,6 +59,7 @@ const rows: Record<ClusterActionKind, Row> = {
   backup_advance: backupEvents,
   backup_schedule: { none: 'bookkeeping: an overdue backup is a problem' },
   backup_request: { none: 'bookkeeping: the backup has its events' },
+  archive_advance: { none: 'it happens twice a minute, and a failure is a problem' },
   job_forget: { none: 'bookkeeping: the end of the run has an event' },
   grant_pin: { none: 'bookkeeping: the record of the revision has the same image' },
   instance_grant: { none: 'the status of its service has the event' },

@@ -1,0 +1,134 @@
+// Requests the restore of a PostgreSQL server, or of one of its databases, to a point in time.
+// Guarantees: a time that the archive does not have, or a restore that cannot start, is refused before anything is written.
+import { PhotonError } from '#model/core/errors.ts';
+import type { DatabaseChange, Move } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import { parseTime } from '#ops/access/audit.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
+import { createMove } from '#ops/moves/moves.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { archivesOf, describeWindow, msOf, outsideWindow, type Point, pointOf, windowsOf } from '#plan/backups/archives.ts';
+import { isRemote } from '#plan/backups/repository.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { hasVersionOf, whyNoArchive } from '#plan/databases/archive.ts';
+import { recordsIn } from '#plan/databases/change.ts';
+import { databasesOn, newServer, type Server, sqlNameOf } from '#plan/databases/records.ts';
+import { keptNameOf } from '#plan/databases/restore-steps.ts';
+import { requestRestore } from '#plan/moves/restore-request.ts';
+import { createContext } from '#plan/placement/context.ts';
+import { hasEnded, movesOf, newMove } from '#plan/volumes/move-record.ts';
+import { readLastChange, requestChange, type RequestedChange } from './change.ts';
+import { readServer, writeServer } from './servers.ts';
+import { checkWritten } from './steps.ts';
+
+export interface DatabaseRestoreInput {
+  server: string;
+  /** A time, or a duration before now, such as `10 minutes ago`. */
+  at: string;
+  /** A new server of this name gets the data, in the same stack. */
+  as?: string | undefined;
+  /** Only this database is restored, as `listDatabases` names it. */
+  database?: string | undefined;
+  /** The caller confirms that the machine of a lost node is off. */
+  isMachineOff?: boolean | undefined;
+}
+
+/** The result of `startDatabaseRestore`. */
+export interface StartedRestore extends RequestedChange {
+  /** The server that gets the data, for `waitDatabaseChange`. */
+  server: string;
+  at: string;
+  /** With `database`: the new name of the one that it replaces. */
+  kept_as?: string;
+}
+
+/**
+ * Makes the controller restore a PostgreSQL server, or one of its databases, to a point in time. The previous data stays. Throws
+ * `invalid_argument`, `already_exists` and `conflict`.
+ * @role operator, changes
+ */
+export async function startDatabaseRestore(context: SecretsContext, input: DatabaseRestoreInput): Promise<StartedRestore> {
+  const { as, database, isMachineOff } = input;
+  if ([as, database, isMachineOff || undefined].filter((one) => one !== undefined).length > 1)
+    throw new PhotonError('invalid_argument', '--as, --database and --machine-is-off exclude each other');
+  const at = timestamp(parseTime(input.at, context.clock.now(), '--at'));
+  const source = await readServer(context, input.server);
+  const { name: from, resources = {}, stack } = source.service;
+  const name = as === undefined ? from : stack === undefined ? as : `${stack}-${as}`;
+  const restore = { at, ...(as !== undefined && { from }), ...(database !== undefined && { database }) };
+  const isSame = ({ restore: open }: DatabaseChange): boolean =>
+    open?.at === at && open.from === restore.from && open.database === database;
+  const last = await readLastChange(context, name, isSame);
+  const started = (change: RequestedChange): StartedRestore => ({
+    ...change,
+    server: name,
+    at,
+    ...(database !== undefined && { kept_as: keptNameOf(change.request_id, database) }),
+  });
+  if (last.change && last.change.outcome === undefined) return started({ request_id: last.change.request_id, under_way: true });
+  const { snapshot } = await readSnapshot(context);
+  const { tables } = snapshot;
+  const point = checkedPoint(tables, source, at, input);
+  // A failed restore leaves its new server stopped, and without data.
+  const isLeft = last.change?.restore?.from === from && !tables.volumes.has(name) && tables.services.get(name)?.record.stopped;
+  const isNew = as !== undefined && !isLeft;
+  if (isNew) {
+    if (tables.services.has(name) || tables.volumes.has(name))
+      throw new PhotonError('already_exists', 'exists already, or has left data', {
+        where: `service/${name}`,
+        next: 'Choose another name',
+      });
+    // The move is planned before the server is written.
+    const record = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources)?.service;
+    if (record) tables.services.set(name, { key: '', createRevision: 0, modRevision: 0, lease: '0', unknown: [], record });
+  }
+  const move = database === undefined ? moveOf(snapshot, name, point, isMachineOff) : undefined;
+  if (isNew) checkWritten(await writeServer(context, { image: point.base.image, name: as, stack, resources }, { stopped: true }));
+  const id = context.random.hex(3);
+  const request = { request_id: id, restore: { ...restore, ...(move && { move_id: newMove(move, id, 0).move_id }) } };
+  const change = await requestChange(context, { ...source.service, name }, last, request);
+  if (move) await createMove(context, move, id);
+  return started(change);
+}
+
+function refusalOf(name: string, at: string, why: string, next: string): PhotonError {
+  return new PhotonError('invalid_argument', `could not restore it to ${at}: ${why}`, { where: `service/${name}`, next });
+}
+
+function checkedPoint(tables: ClusterTables, server: Server, at: string, { as, database }: DatabaseRestoreInput): Point {
+  const { image, service } = server;
+  const refusal = (why: string, next: string): PhotonError => refusalOf(service.name, at, why, next);
+  const archives = archivesOf(tables, service.name);
+  const [point, windows] = [pointOf(archives, tables, at), windowsOf(archives, tables)];
+  if (windows.length === 0)
+    throw refusal(
+      whyNoArchive(server, tables) ?? 'it has no base backup yet',
+      `For its dumps: photoncloud-ctl backup list ${service.name}`,
+    );
+  const later = msOf(at) > msOf(windows.at(-1)?.until) ? '. The archive of a running server follows within a minute' : '';
+  if (!point) throw refusal(outsideWindow, `Choose a time ${windows.map(describeWindow).join(', or ')}${later}`);
+  if (as !== undefined) return point;
+  const asNew = 'Restore it as a new server, with --as NAME';
+  if (!hasVersionOf(point.base, image)) throw refusal(`it ran ${point.base.image} at that time`, asNew);
+  if (service.stopped) throw refusal('it is stopped', `Start it first. Or: ${asNew}`);
+  if (database !== undefined && !databasesOn(service, recordsIn(tables.services)).map(sqlNameOf).includes(database))
+    throw refusal(`it has no database ${database}`, 'To list them: photoncloud-ctl db list');
+  return point;
+}
+
+/** Returns the move that fills slot 0 of a server. */
+function moveOf(snapshot: ClusterSnapshot, service: string, { archive, at, target }: Point, isMachineOff: boolean | undefined): Move {
+  const { tables } = snapshot;
+  const home = tables.volumes.get(archive.service)?.get(archive.slot)?.record.node_id;
+  // Other nodes may lack the directory.
+  const to = service !== archive.service && !isRemote(target) && tables.liveness.has(home ?? '') ? home : undefined;
+  const request = { service, slot: 0, at, to, target: target.name, archive: { service: archive.service, slot: archive.slot } };
+  const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
+  const move = requestRestore(createContext(snapshot), { ...request, trigger: 'operator', is_source_off: isMachineOff }, underWay);
+  if ('advice' in move) {
+    const advice = move.advice.replace(/backup restore \S+/, `db restore ${service} --at ${at}`);
+    throw refusalOf(service, at, move.problem, advice.charAt(0).toUpperCase() + advice.slice(1));
+  }
+  if (move.volumes?.length !== 1) throw refusalOf(service, at, 'it has further volumes', 'Restore it as a new server, with --as NAME');
+  return move;
+}

@@ -1,0 +1,130 @@
+// Records the results of work on an archive, and decides which backups it keeps. Pure.
+// Guarantees: no report of a node moves a time into the future, or displaces the WAL of an earlier hour. The last verified base backup stays.
+import type { Archive, VolumeOrder } from '#model/core/generated.ts';
+import { dayMs, timestamp } from '#model/core/time.ts';
+import type { OrderStatus } from '#model/volumes/orders.ts';
+import { type ArchiveWork, type Base, msOf } from '#plan/backups/archives.ts';
+
+/** The limit of the schema, for base backups and for the WAL of each. */
+const mostListed = 200;
+const hourMs = 3_600_000;
+
+export const isOpen = ({ segment }: Base): boolean => segment !== undefined;
+
+/** Returns the record in which the selected base backups get no more WAL. One without WAL restores nothing. */
+export function closed(record: Archive, isSelected: (base: Base) => boolean = () => true): Archive {
+  const close = ({ segment: _segment, ...base }: Base): Base[] => (base.wal.length > 0 ? [base] : []);
+  return { ...record, bases: record.bases.flatMap((base) => (isSelected(base) ? close(base) : base)) };
+}
+
+/** Returns the record after a failure. */
+export function failed(record: Archive, work: ArchiveWork['work'], problem: string, nowMs: number): Archive {
+  const task = work === 'find' || work === 'restore' ? 'base' : work;
+  return { ...record, [task]: { at: timestamp(nowMs), problem: problem.slice(0, 1000), failures: (record[task]?.failures ?? 0) + 1 } };
+}
+
+/** Returns a base backup with a newer snapshot of its WAL. Of the earlier ones, the first of each hour stays. */
+function withWal(base: Base, { id, until }: Base['wal'][number], nowMs: number): Base {
+  const untilMs = Math.min(msOf(until), nowMs);
+  if (untilMs <= msOf(base.wal[0]?.until ?? base.at)) return base;
+  const hourOf = (at: number): number => Math.floor(msOf(base.wal[at]?.until) / hourMs);
+  const firsts = base.wal.filter((_one, at) => hourOf(at) !== hourOf(at + 1));
+  return { ...base, wal: [{ id, until: timestamp(untilMs) }, ...firsts].slice(0, mostListed) };
+}
+
+/**
+ * Returns the record without the base backups at a target that the last `days` do not need. Days count only if they have WAL, so an outage
+ * deletes nothing. If there are too many, the first of each day stays.
+ */
+export function retained(record: Archive, target: string, days: number): Archive {
+  const own = record.bases.filter((one) => one.target === target);
+  const saved = new Set(own.flatMap(({ wal }) => wal.map(({ until }) => Math.floor(msOf(until) / dayMs))));
+  const firstMs = ([...saved].sort((a, b) => b - a)[days] ?? 0) * dayMs;
+  const verified = own.find((one) => one.verified_until !== undefined);
+  const needed = record.bases.filter((one) => !own.includes(one) || isOpen(one) || one === verified || msOf(one.wal[0]?.until) >= firstMs);
+  const dayOf = (at: number): number => Math.floor(msOf(needed[at]?.at) / dayMs);
+  const later = needed.filter((one, at) => !isOpen(one) && one !== verified && dayOf(at) === dayOf(at + 1));
+  const surplus = later.toReversed().slice(0, Math.max(0, needed.length - mostListed));
+  return { ...record, bases: needed.filter((one) => !surplus.includes(one)).slice(0, mostListed) };
+}
+
+/** Returns the record after old snapshots were deleted. `missing`: recorded ones that the repository lacks. */
+export function pruned(record: Archive, missing: readonly string[], nowMs: number): Archive {
+  const bases = record.bases
+    .map((base) => ({ ...base, wal: base.wal.filter(({ id }) => !missing.includes(id)) }))
+    .filter((base) => !missing.includes(base.id) && (base.wal.length > 0 || isOpen(base)));
+  const at = timestamp(nowMs);
+  const problem = `the target has lost ${missing.length} of its snapshots`;
+  return { ...record, bases, prune: { at }, ...(missing.length > 0 && { gap: { at, problem } }) };
+}
+
+/** An order that its agent has carried out. */
+interface Done {
+  order: VolumeOrder;
+  work: ArchiveWork;
+  status: OrderStatus;
+  nowMs: number;
+  epoch: number;
+}
+
+function newBase({ app, repository }: VolumeOrder, id: string, atMs: number): Base {
+  const made = { image: app?.run.image ?? '', ...(app?.revision !== undefined && { revision: app.revision }) };
+  return { id, target: repository?.target ?? '', ...made, at: timestamp(atMs), wal: [] };
+}
+
+/** Adds what a restored store lacks. The node can forge it, so it counts only for the time after all recorded WAL. */
+function afterFind({ base: _failure, ...record }: Archive, { epoch, nowMs, order, status }: Done): Archive {
+  const found = status.archive?.found ?? [];
+  const knownMs = Math.max(0, ...record.bases.map(({ at, wal }) => msOf(wal[0]?.until ?? at)));
+  const added = found
+    .filter(({ id }) => !record.bases.some((one) => one.id === id))
+    .map(({ at, id, wal }) => withWal(newBase(order, id, Math.max(msOf(at), knownMs)), wal, nowMs))
+    .filter(({ wal }) => wal.length > 0)
+    .sort((a, b) => msOf(b.at) - msOf(a.at));
+  const known = record.bases.map((base) => {
+    const wal = isOpen(base) && found.find(({ id }) => id === base.id)?.wal;
+    return wal ? withWal(base, wal, nowMs) : base;
+  });
+  return { ...record, epoch, bases: [...added, ...known] };
+}
+
+// Its failures count until it has WAL, so that a spool that never continues does not cause one base backup after another.
+function afterBase({ prune: _due, ...record }: Archive, { nowMs, order, status, work }: Done): Archive {
+  const [id, segment] = [status.snapshot?.id, status.archive?.segment];
+  if (id === undefined || segment === undefined || record.bases.some((one) => one.id === id))
+    return failed(record, 'base', 'the agent reported no new backup', nowMs);
+  const bases = [{ ...newBase(order, id, nowMs), segment }, ...record.bases];
+  if (work.after !== undefined) return { ...record, bases };
+  const { wal: _previous, ...rest } = record;
+  return { ...rest, bases, last_order: order.order_id };
+}
+
+function afterWal({ is_large: _wasLarge, ...before }: Archive, { nowMs, order, status, work }: Done): Archive {
+  const record = { ...before, wal: { at: work.since } };
+  const [id, { is_large: isLarge, until } = {}] = [status.snapshot?.id, status.archive];
+  if (id === undefined || until === undefined) {
+    const [{ problem }, { last_order: _last, ...ended }] = [status, closed(record)];
+    if (problem === undefined) return ended;
+    const hasWal = record.bases.some((one) => isOpen(one) && one.wal.length > 0);
+    return hasWal ? { ...ended, gap: { at: timestamp(nowMs), problem } } : failed(ended, 'base', problem, nowMs);
+  }
+  const bases = record.bases.map((one) => (isOpen(one) && work.bases?.includes(one.id) ? withWal(one, { id, until }, nowMs) : one));
+  const current = bases.find((one) => isOpen(one) && one.wal.length > 0);
+  const isFirst = current !== undefined && record.bases.some((one) => one.id === current.id && one.wal.length === 0);
+  const next = { ...record, bases, last_order: order.order_id };
+  // The spool shrinks only in the next round.
+  if (isFirst) return closed({ ...next, base: { at: current.at } }, (one) => one !== current && msOf(one.at) <= msOf(current.at));
+  return { ...next, ...(isLarge && { is_large: true }) };
+}
+
+/** Returns the record after an order has succeeded. */
+export function recordAfter(record: Archive, done: Done): Archive {
+  const { nowMs, order, status, work } = done;
+  if (work.work === 'find') return afterFind(record, done);
+  if (work.work === 'base') return afterBase(record, done);
+  if (work.work === 'wal') return afterWal(record, done);
+  if (work.work === 'prune') return pruned(record, status.archive?.missing?.filter((id) => work.keep?.includes(id)) ?? [], nowMs);
+  const passed = ({ has_failed: _failed, ...base }: Base): Base => ({ ...base, ...(order.at && { verified_until: order.at }) });
+  const bases = record.bases.map((one) => (one.id === order.snapshot ? passed(one) : one));
+  return { ...record, bases, verify: { at: work.since } };
+}

@@ -1,0 +1,397 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Archive, DatabaseChange, Service, VolumeOrder } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import type { OrderStatus } from '#model/volumes/orders.ts';
+import { archivesOf, msOf, pointOf, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
+import { findProblems } from '#plan/explain/problems/problems.ts';
+import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { requestRestore } from '#plan/moves/restore-request.ts';
+import { createContext } from '#plan/placement/context.ts';
+import { withVersions } from '#plan/secrets/versions.ts';
+import { retained } from './archive-results.ts';
+import { databaseJobOf, newServer, serverOf } from './records.ts';
+
+const version = '1'.repeat(16);
+const [hourS, dayS] = [3600, 86_400];
+type Answer = Partial<OrderStatus> | 'never';
+
+class Cluster extends ModelCluster {
+  /** By the work of an order. */
+  answers: Record<string, Answer> = {};
+  /** The orders on archives that have ended. */
+  seen: VolumeOrder[] = [];
+  #saved = 0;
+
+  constructor(more: Partial<Service> = {}, image = 'postgres:17') {
+    super();
+    for (const id of ['a', 'b']) this.addNode(id, { api_port: 9102 });
+    const target = { name: 'far', storage: { type: 's3', location: 'https://s3.example/b' }, created_at: timestamp(this.nowMs) } as const;
+    this.put('backup-target', target, 'far');
+    this.addServer('main', more, image);
+    this.wait(30, 3);
+  }
+
+  addServer(name: string, more: Partial<Service>, image = 'postgres:17'): void {
+    this.addService({ ...(newServer({ name }, image, {})?.service ?? assert.fail()), ...more });
+  }
+
+  addService(service: Service): void {
+    const versions = [{ version, created_at: timestamp(this.nowMs), created_by: 'anna' }];
+    for (const { name } of service.run?.secrets ?? []) this.put('secret', { scope: '_', name, versions }, '_', name);
+    this.put(
+      'service',
+      withVersions(service, () => version),
+    );
+  }
+
+  orders(): VolumeOrder[] {
+    return [...this.tables.orders.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
+  }
+
+  override runAgents(): void {
+    super.runAgents();
+    for (const [id, { saved, keep = [saved] }] of this.plan().prunes)
+      if (this.answers['prune'] !== 'never' && !this.pruned.has(id)) this.pruned.set(id, { staying: keep });
+    for (const order of this.orders()) {
+      const { archive, node_id: node, order_id: id, status, step } = order;
+      const answer = this.answers[archive?.work ?? ''];
+      if ((status && status.step === step) || answer === 'never' || !this.tables.liveness.has(node)) continue;
+      const now = timestamp(this.nowMs);
+      const snapshot = { id: String(++this.#saved).padStart(8, '0'), at: now, content: 'dump' } as const;
+      const result = { segment: String(this.#saved).padStart(24, '0'), ...(archive?.after !== undefined && { until: now }) };
+      if (archive) this.seen.push(order);
+      this.put(
+        'volume-order',
+        { ...order, status: { ...(step && { step }), state: 'done', snapshot, archive: result, ...answer } },
+        node,
+        id,
+      );
+    }
+  }
+
+  wait(seconds: number, times = 1): void {
+    for (let turn = 0; turn < times; turn++) {
+      this.pass(seconds);
+      this.settle();
+      this.settle();
+    }
+  }
+
+  /** Returns the work that ends within this time. */
+  workIn(seconds: number, times = 1): string[] {
+    this.seen = [];
+    this.wait(seconds, times);
+    return this.seen.map(({ archive }) => archive?.work ?? '');
+  }
+
+  get record(): Archive {
+    return archivesOf(this.tables, 'main')[0] ?? assert.fail('no archive');
+  }
+
+  get windows(): RestoreWindow[] {
+    return windowsOf(archivesOf(this.tables, 'main'), this.tables);
+  }
+
+  get behindS(): number {
+    return (this.nowMs - msOf(this.windows.at(-1)?.until)) / 1000;
+  }
+
+  get problems(): string[] {
+    const all = [...this.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
+    const found = findProblems({ all, leader: 'c', nowMs: this.nowMs, strays: [], waiting: 0, previousMeta: undefined, access: undefined });
+    return found.map(({ reason }) => reason).filter((reason) => /^(archive|restore|database)_/.test(reason));
+  }
+
+  change(service = 'main'): DatabaseChange {
+    return this.tables.databaseChanges.get(service)?.record ?? assert.fail('no change');
+  }
+
+  /** As the command does. */
+  restore(service: string, more: Partial<DatabaseChange['restore']> = {}): void {
+    const at = this.windows[0]?.until ?? assert.fail();
+    const request = { service, slot: 0, at, target: 'far', archive: { service: 'main', slot: '0' }, trigger: 'operator' } as const;
+    const move = more.database === undefined ? requestRestore(createContext(this.snapshot()), request, []) : undefined;
+    if (move && 'advice' in move) assert.fail(move.problem);
+    const restore = { at, ...more, ...(move && { move_id: move.move_id }) };
+    this.put('database-change', { service, request_id: 'abcdef', since: timestamp(this.nowMs), restore }, service);
+    if (move) this.put('move', move, service, move.move_id);
+    this.wait(1, 2);
+  }
+}
+
+const failure = { state: 'failed', problem: 'the target does not respond' } as const;
+
+test('with a target, a server gets a base backup, its WAL and a verification, and its record does not change', () => {
+  const cluster = new Cluster();
+  assert.deepEqual([...new Set(cluster.seen.map(({ archive }) => archive?.work))], ['find', 'base', 'wal', 'verify']);
+  assert.deepEqual([cluster.windows.length, cluster.problems, cluster.record.repository], [1, [], 'test-uid00000/_/main/0-wal']);
+  assert.ok(cluster.record.bases[0]?.verified_until);
+  const { createRevision, modRevision } = cluster.tables.services.get('main') ?? assert.fail();
+  assert.equal(modRevision, createRevision);
+});
+
+test('an older PostgreSQL, another program, and a server that has opted out have no archive', () => {
+  for (const [more, image] of [
+    [{}, 'postgres:14'],
+    [{}, 'mariadb:11'],
+    [{ backup: { point_in_time: false } }, undefined],
+    [{ backup: { enabled: false } }, undefined],
+  ] as const)
+    assert.equal(new Cluster(more, image).tables.archives.size, 0);
+});
+
+test('after an opt-out, one order frees the disk, and the window stays', () => {
+  const cluster = new Cluster();
+  cluster.addServer('main', { backup: { point_in_time: false } });
+  assert.deepEqual([cluster.workIn(hourS, 3), cluster.seen[0]?.archive?.after], [['wal'], undefined]);
+  assert.deepEqual([cluster.windows.length, cluster.problems], [1, []]);
+});
+
+test('the WAL continues during a base backup and a verification, and the next base backup leaves no gap', () => {
+  const cluster = new Cluster();
+  for (const work of ['base', 'verify']) {
+    cluster.answers = { [work]: 'never' };
+    cluster.wait(work === 'base' ? dayS : 30, 2);
+    cluster.wait(30, 3);
+    assert.ok(cluster.orders().some(({ archive }) => archive?.work === work));
+    assert.ok(cluster.behindS < 30);
+    assert.equal(cluster.plan().prunes.size, 0);
+  }
+  cluster.answers = {};
+  cluster.wait(30, 3);
+  const [newer, older] = cluster.record.bases;
+  assert.deepEqual([cluster.windows.length, older?.segment, older?.verified_until], [1, undefined, older?.wal[0]?.until]);
+  assert.equal(cluster.seen.at(-1)?.archive?.segment, newer?.segment);
+});
+
+test('a large spool starts one early base backup', () => {
+  const cluster = new Cluster();
+  cluster.answers = { wal: { archive: { until: '2100-01-01T00:00:00Z', is_large: true } } };
+  cluster.wait(30);
+  assert.ok(cluster.behindS >= 0, 'a node has moved the window into the future');
+  cluster.wait(30);
+  cluster.answers = {};
+  cluster.wait(30, 4);
+  assert.equal(cluster.record.bases.length, 2);
+});
+
+test('a stalled archive alerts after five minutes, and lost WAL shows as a gap that no restore can choose', () => {
+  const cluster = new Cluster();
+  cluster.answers = { wal: failure };
+  cluster.wait(60, 3);
+  assert.deepEqual(cluster.problems, []);
+  cluster.wait(60, 3);
+  assert.deepEqual([cluster.problems, cluster.seen.at(-1)?.archive?.is_retry], [['archive_stalled'], true]);
+  const inGap = timestamp(cluster.nowMs);
+  cluster.answers = { wal: { archive: {}, problem: 'the server has deleted WAL' }, base: 'never' };
+  cluster.wait(30);
+  cluster.answers = {};
+  cluster.wait(30, 2);
+  assert.deepEqual([cluster.windows.length, cluster.problems], [2, ['archive_gap']]);
+  assert.equal(pointOf([cluster.record], cluster.tables, inGap), undefined);
+  cluster.wait(dayS);
+  assert.deepEqual(cluster.problems, []);
+});
+
+test('if the WAL never continues, base backups wait ever longer', () => {
+  const cluster = new Cluster();
+  cluster.answers = { wal: { archive: {}, problem: 'the server has deleted WAL' } };
+  assert.ok(cluster.workIn(60, 30).filter((work) => work === 'base').length <= 6);
+  assert.ok(cluster.problems.includes('archive_failed'));
+});
+
+test('a server that was stopped for days has no stalled archive', () => {
+  const cluster = new Cluster();
+  cluster.addServer('main', { stopped: true });
+  cluster.wait(dayS, 2);
+  assert.deepEqual(cluster.problems, []);
+  cluster.answers = { wal: 'never' };
+  cluster.addServer('main', {});
+  cluster.wait(30);
+  assert.deepEqual(cluster.problems, []);
+});
+
+test('the window covers the days to keep, and a prune keeps the first WAL of each hour, which a restore prefers', () => {
+  const cluster = new Cluster();
+  cluster.wait(12 * hourS, 20);
+  const [{ from } = assert.fail(), gap] = cluster.windows;
+  const days = (cluster.nowMs - msOf(from)) / 1000 / dayS;
+  assert.ok(!gap && days >= 7 && days <= 9, String(days));
+  cluster.wait(hourS - ((cluster.nowMs / 1000) % hourS));
+  const first = cluster.record.bases[0]?.wal[0] ?? assert.fail();
+  cluster.wait(30, 3);
+  assert.equal(pointOf([cluster.record], cluster.tables, first.until)?.wal, first.id);
+  cluster.answers = { prune: 'never' };
+  cluster.wait(hourS);
+  const [[id, { keep = [] }] = assert.fail()] = cluster.plan().prunes;
+  assert.deepEqual([keep.includes(first.id), cluster.workIn(30, 2)], [true, []]);
+  const lost = cluster.record.bases[3]?.id;
+  cluster.pruned.set(id, { staying: keep.filter((one) => one !== lost) });
+  cluster.wait(30);
+  assert.deepEqual([cluster.windows.length, cluster.problems], [2, ['archive_gap']]);
+});
+
+test('a flood of base backups displaces neither the first of a day nor the verified one', () => {
+  const base = (minute: number, at = timestamp((dayS + minute * 60) * 1000)) => ({
+    id: String(minute),
+    target: 'far',
+    image: '',
+    at,
+    wal: [{ id: '', until: at }],
+  });
+  const bases = [...Array.from({ length: 200 }, (_one, at) => base(1700 - at)), { ...base(2), verified_until: '' }, base(1)];
+  const kept = retained({ service: 'main', slot: '0', repository: '', bases }, 'far', 7).bases.map(({ id }) => id);
+  assert.deepEqual([kept.length, kept[0], kept.slice(-3)], [200, '1700', ['1501', '2', '1']]);
+});
+
+test('neither a long outage nor another target makes the earlier archive expire', () => {
+  const cluster = new Cluster();
+  cluster.wait(12 * hourS, 8);
+  const from = cluster.windows[0]?.from;
+  cluster.addServer('main', { stopped: true });
+  cluster.wait(15 * dayS, 2);
+  cluster.addServer('main', {});
+  cluster.wait(30, 4);
+  const storage = { type: 'directory', location: '/near' } as const;
+  cluster.put('backup-target', { name: 'near', storage, min_retention_days: 0, created_at: timestamp(cluster.nowMs) }, 'near');
+  cluster.addServer('main', { backup: { target: 'near', keep: { last: 1 } } });
+  cluster.wait(12 * hourS, 6);
+  assert.deepEqual([cluster.record.bases[0]?.target, cluster.windows[0]?.from], ['near', from]);
+});
+
+test('a base backup that fails its replay leaves the window, and a new one follows', () => {
+  const cluster = new Cluster();
+  const [{ id, verified_until: verified } = assert.fail()] = cluster.record.bases;
+  cluster.answers = { verify: failure, base: 'never' };
+  cluster.put('backup-request', { service: 'main', request_id: 'r', task: 'verify', created_at: timestamp(cluster.nowMs) }, 'main', 'r');
+  cluster.wait(30);
+  assert.deepEqual([cluster.windows.map(({ until }) => until), cluster.problems], [[verified], ['archive_failed']]);
+  cluster.answers = {};
+  cluster.wait(1, 2);
+  cluster.wait(30, 4);
+  cluster.workIn(hourS, 3);
+  assert.deepEqual([cluster.windows.length, cluster.problems, cluster.seen.some(({ snapshot }) => snapshot === id)], [2, [], false]);
+});
+
+test('after the loss of its machine, the advice and recover use the archive instead of the dump', () => {
+  for (const more of [{}, { recover: { max_age_s: dayS }, disconnect: { stop_after_s: 60 } }]) {
+    const cluster = new Cluster(more);
+    const [{ node_id: node } = assert.fail()] = cluster.instances('main');
+    const until = cluster.windows[0]?.until ?? '';
+    cluster.die(node);
+    cluster.silentForMs.set(node, 1000 * hourS);
+    cluster.wait(300, 3);
+    if ('recover' in more) assert.equal(cluster.seen.find(({ task }) => task === 'restore')?.at, until);
+    else assert.ok(JSON.stringify(cluster.status('main')).includes(`its WAL is archived up to ${until}`));
+  }
+});
+
+test('after a restore of the store, nothing is deleted before a search, whose result counts only after the recorded times', () => {
+  const cluster = new Cluster();
+  const [base = assert.fail()] = cluster.record.bases;
+  const recorded = base.wal[0]?.until ?? '';
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), epoch: 1 });
+  cluster.answers = { find: 'never' };
+  assert.deepEqual([cluster.workIn(hourS, 2), cluster.plan().prunes.size], [[], 0]);
+  const until = timestamp(cluster.nowMs - 60_000);
+  const found = [{ id: 'ffffffff', at: base.at, wal: { id: 'eeeeeeee', until } }];
+  cluster.answers = { find: { archive: { found } }, wal: 'never' };
+  cluster.wait(1);
+  assert.deepEqual(cluster.windows, [{ from: base.at, until }]);
+  assert.equal(pointOf([cluster.record], cluster.tables, timestamp(msOf(recorded) - 1))?.base.id, base.id);
+});
+
+test('a drill only searches the archive', () => {
+  const cluster = new Cluster();
+  const at = timestamp(cluster.nowMs);
+  const restore = { backup_at: at, restored_at: at, confirmed: true, is_drill: true };
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), epoch: 1, restore });
+  assert.deepEqual([cluster.workIn(dayS, 2), cluster.seen[0]?.task, cluster.problems], [['find'], 'replay', []]);
+});
+
+test('each slot has an archive, so the loss of a machine leaves no gap and no alert', () => {
+  const { run } = newServer({ name: 'main' }, 'postgres:17', {})?.service ?? assert.fail();
+  const volumes = run?.volumes?.map((one) => ({ ...one, per_slot: true })) ?? [];
+  const cluster = new Cluster({ replicas: 2, placement: { max_per_node: 1 }, run: { ...run, volumes } });
+  assert.deepEqual(new Set(cluster.seen.map(({ archive }) => archive?.source)), new Set(['main-data', 'main-data.slot-1']));
+  cluster.die(cluster.instances('main')[0]?.node_id ?? '');
+  cluster.wait(60, 10);
+  assert.deepEqual([cluster.windows.length, cluster.behindS < 60, cluster.problems], [1, true, []]);
+  cluster.answers = { wal: failure };
+  cluster.wait(60, 6);
+  assert.ok(cluster.problems.includes('archive_stalled'));
+});
+
+test('a request for a verification ends only after the WAL is replayed, and has its failure', () => {
+  const cluster = new Cluster();
+  cluster.answers = { verify: 'never' };
+  cluster.put('backup-request', { service: 'main', request_id: 'r', task: 'verify', created_at: timestamp(cluster.nowMs) }, 'main', 'r');
+  const request = () => cluster.tables.backupRequests.get('main')?.get('r')?.record;
+  cluster.wait(1);
+  assert.deepEqual([request()?.results?.length, request()?.ended_at], [1, undefined]);
+  cluster.answers = { verify: { ...failure, inconclusive: true } };
+  cluster.wait(1);
+  assert.deepEqual([request()?.results?.[1], !!request()?.ended_at], [{ slot: '0-wal', problem: failure.problem }, true]);
+  assert.deepEqual(cluster.problems, ['archive_failed']);
+  cluster.answers = {};
+  cluster.wait(60);
+  assert.deepEqual(cluster.problems, []);
+});
+
+test('a restore in place replays while the server runs, and succeeds only after the jobs have set the present passwords', () => {
+  const cluster = new Cluster();
+  const job = databaseJobOf(serverOf(cluster.tables.services.get('main')?.record) ?? assert.fail(), { server: 'main', name: 'web' });
+  cluster.addService(job);
+  const { id, wal } = cluster.record.bases[0] ?? assert.fail();
+  cluster.answers = { restore: 'never' };
+  cluster.restore('main');
+  const order = cluster.orders().find(({ task }) => task === 'restore');
+  assert.partialDeepStrictEqual(order, { snapshot: id, at: wal[0]?.until, archive: { wal: wal[0]?.id, source: 'main-data' } });
+  assert.equal(order?.repository?.path, cluster.record.repository);
+  assert.deepEqual([cluster.workIn(hourS), cluster.plan().prunes.size, cluster.tables.jobRuns.size], [['wal'], 0, 0]);
+  cluster.answers = {};
+  cluster.endsWith = () => undefined;
+  cluster.wait(1, 2);
+  assert.deepEqual([cluster.change().outcome, cluster.tables.jobRuns.get(job.name)?.size], [undefined, 1]);
+  cluster.endsWith = () => 0;
+  cluster.wait(1);
+  assert.equal(cluster.change().outcome, 'done');
+});
+
+test('a new server starts only with its data, and a failed replay is one problem', () => {
+  for (const [answer, outcome, instances, problems] of [
+    [{}, 'done', 1, []],
+    [failure, 'failed', 0, ['database_change_failed']],
+  ] as const) {
+    const cluster = new Cluster();
+    cluster.addServer('old', { stopped: true });
+    cluster.answers = { restore: 'never' };
+    cluster.restore('old', { from: 'main' });
+    assert.deepEqual(cluster.instances('old'), []);
+    cluster.answers = { restore: answer };
+    cluster.wait(1, 2);
+    assert.deepEqual([cluster.change('old').outcome, cluster.instances('old').length, cluster.problems], [outcome, instances, problems]);
+  }
+});
+
+test('a cancelled restore leaves the server running, and no order', () => {
+  for (const more of [{}, { database: 'app_web' }]) {
+    const cluster = new Cluster();
+    const [instance] = cluster.instances('main');
+    cluster.answers = { restore: 'never' };
+    cluster.restore('main', more);
+    cluster.put('database-change', { ...cluster.change(), cancelled: true }, 'main');
+    cluster.settle(200, () => (cluster.answers = cluster.change().outcome ? {} : cluster.answers));
+    assert.deepEqual([cluster.change().outcome, cluster.orders(), cluster.instances('main')], ['failed', [], [instance]]);
+  }
+});
+
+test('one database is restored by an order that can only read the archive', () => {
+  const cluster = new Cluster();
+  cluster.restore('main', { database: 'app_web' });
+  const order = cluster.seen.find(({ archive }) => archive?.work === 'restore');
+  assert.partialDeepStrictEqual(order, { task: 'replay', archive: { database: 'app_web', kept_as: 'before_abcdef_app_web' } });
+  assert.deepEqual([cluster.change().outcome, cluster.tables.moves.size], ['done', 0]);
+});

@@ -1,0 +1,323 @@
+// Decides when each slot of a PostgreSQL server archives its WAL, saves a base backup, verifies it, and deletes old ones (ADR 34). Pure.
+// Guarantees: only the deletion delays the WAL, and no other order uses the repository meanwhile. After a restore of the store, nothing is
+// deleted before a node has searched the repository. No record of an archive is ever deleted here.
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Archive, BackupTarget, Volume, VolumeOrder } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { dayMs, timestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { runOfSlot } from '#model/volumes/mounts.ts';
+import { archiveSuffix, type ArchiveWork, type Base, msOf, type Point, replayOf, verifiedSlotOf } from '#plan/backups/archives.ts';
+import { longestPruneMs } from '#plan/backups/prune.ts';
+import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
+import { openRequests, type RequestResult, resultWrites } from '#plan/backups/requests.ts';
+import { minRetentionDaysOf } from '#plan/backups/retention.ts';
+import { pauseAfterMs } from '#plan/backups/schedule.ts';
+import { backupSettingsOf, coverageOf, whyReadOnly } from '#plan/backups/settings.ts';
+import { type Approach, approachOf, assignmentOf, type Obstacle, type Subject, whyNotLoaded } from '#plan/backups/slot-data.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import { planAction, remove } from '#plan/core/cluster/context.ts';
+import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import { closed, failed, isOpen, pruned, recordAfter, retained } from './archive-results.ts';
+import { parseImage } from './engines.ts';
+import { dataVolumeOf, type Server, serverOf } from './records.ts';
+
+const hourMs = 3_600_000;
+/** Half of the minute that the archive may be behind; the other half is for the upload. */
+const walEveryMs = 30_000;
+const firstRetryMs = 5000;
+const mostDays = 45;
+const oldestVersion = 15;
+
+/** A slot of a server, and the volume with its data. */
+export interface ArchivedSlot extends Subject {
+  server: Server;
+  source: string;
+}
+
+/** Returns why a server has no archive, if it has none. */
+export function whyNoArchive(server: Server, tables: ClusterTables): string | undefined {
+  const { engine, service, version } = server;
+  const [{ archives, schedule, target }, data] = [backupSettingsOf(service, tables), dataVolumeOf(server)];
+  if (engine.dumps !== 'postgres' || (version[0] ?? 0) < oldestVersion) return `only PostgreSQL ${oldestVersion} and newer has an archive`;
+  if (!target) return 'it has no backup target';
+  if (!schedule || !data || coverageOf(data.source, service, tables) !== 'included') return 'its data is not backed up';
+  return archives ? undefined : 'it has backup.point_in_time: false';
+}
+
+/** Returns a slot of a server, if it has data. */
+export function archivedSlotOf(tables: ClusterTables, server: Server, volume: Volume | undefined): ArchivedSlot | undefined {
+  const run = runOfSlot(server.service.run, Number(volume?.slot ?? 0));
+  const source = dataVolumeOf({ ...server, service: { ...server.service, ...(run && { run }) } })?.source;
+  if (!volume || source === undefined) return undefined;
+  return { server, source, service: server.service, volume, settings: backupSettingsOf(server.service, tables) };
+}
+
+/** Returns why the app of an order must not replay a base backup. */
+export function whyNotReplayed(context: PlanContext, { app, revision }: Approach, base: Base): string | undefined {
+  if (!hasVersionOf(base, app.run.image)) return `it ran ${base.image} at that time`;
+  return whyNotLoaded(context, { ...app, revision }, base);
+}
+
+/** Checks whether an image has the major version of a base backup. No other can replay it. */
+export const hasVersionOf = (base: Base, image = ''): boolean => parseImage(base.image)?.version[0] === parseImage(image)?.version[0];
+
+/** One archive in one plan. Its steps change `record`, and add to `writes`. */
+interface Turn {
+  context: PlanContext;
+  key: string;
+  slot: ArchivedSlot;
+  record: Archive;
+  writes: RecordWrite[];
+  /** All that use its repository and have not ended, even those of restores. */
+  orders: VolumeOrder[];
+}
+
+const ownerOf = ({ service, slot }: Pick<Archive, 'service' | 'slot'>): string => `archive/${service}/${slot}`;
+
+export function planArchives(context: PlanContext): void {
+  const { tables } = context.snapshot;
+  // An invalid target may be the default one.
+  if (tables.meta?.record.uid === undefined || [...tables.invalid.values()].some(({ kind }) => kind === 'backup-target')) return;
+  const orders = entriesOf(tables.orders)
+    .filter(({ record }) => record.archive)
+    .sort((a, b) => (a.key < b.key ? -1 : 1));
+  const owners = new Set<string>();
+  for (const name of [...tables.volumes.keys()].sort()) {
+    const server = serverOf(tables.services.get(name)?.record);
+    for (const id of server ? [...(tables.volumes.get(name)?.keys() ?? [])].sort() : []) {
+      const slot = server && archivedSlotOf(tables, server, tables.volumes.get(name)?.get(id)?.record);
+      if (!slot || (whyNoArchive(slot.server, tables) !== undefined && !tables.archives.get(name)?.has(id))) continue;
+      owners.add(ownerOf(slot.volume));
+      if (!tables.invalid.has(context.key('archive', name, id))) planSlot(context, slot, orders);
+    }
+  }
+  for (const { key, modRevision, record } of entriesOf(tables.archives).sort((a, b) => (a.key < b.key ? -1 : 1))) {
+    const { active_since: since, obstacle: _obstacle, pruning_since: _pruning, ...idle } = record;
+    if (context.invalid.services.has(record.service)) owners.add(ownerOf(record));
+    if (since !== undefined && !owners.has(ownerOf(record)))
+      planAction(context, 'archive_advance', key, 'its server or its data is deleted', [{ key, record: idle, expect: modRevision }]);
+  }
+  for (const entry of orders.filter(({ record }) => isStray(tables, record, owners)))
+    planAction(context, 'archive_advance', entry.key, 'its owner no longer needs it', [remove(entry)]);
+}
+
+function isStray({ databaseChanges }: ClusterTables, { order_id: id, owner }: VolumeOrder, owners: ReadonlySet<string>): boolean {
+  const [kind, service = ''] = owner.split('/');
+  if (kind !== 'database-change') return kind === 'archive' && !owners.has(owner);
+  const change = databaseChanges.get(service)?.record;
+  return !change || change.outcome !== undefined || !id.endsWith(change.request_id);
+}
+
+function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<VolumeOrder>[]): void {
+  const { nowMs, tables } = context.snapshot;
+  const { server, service, settings, volume } = slot;
+  const [key, entry] = [context.key('archive', service.name, volume.slot), tables.archives.get(service.name)?.get(volume.slot)];
+  const ids = { service: service.name, slot: volume.slot, ...(service.stack !== undefined && { stack: service.stack }) };
+  const first: Archive = { ...ids, repository: (tables.meta ? repositoryPathOf(tables.meta.record, ids) : '') + archiveSuffix, bases: [] };
+  // Another stack may have had a service of this name.
+  const { active_since: since, obstacle: _obstacle, ...before } = entry && entry.record.stack === service.stack ? entry.record : first;
+  const target = whyNoArchive(server, tables) === undefined ? settings.target : undefined;
+  const { outcome, upgrade } = tables.databaseChanges.get(service.name)?.record ?? {};
+  const isActive = target && !service.stopped && !(upgrade && outcome === undefined) && !whyReadOnly(tables.meta?.record);
+  if (!isActive) delete before.pruning_since;
+  const record = { ...before, ...(isActive && { active_since: since ?? timestamp(nowMs) }) };
+  const turn: Turn = { context, key, slot, record, writes: [], orders: [] };
+  for (const order of all)
+    if (order.record.owner === ownerOf(volume)) advance(turn, order);
+    else if (order.record.repository?.path === record.repository) turn.orders.push(order.record);
+  turn.record = closed(turn.record, (one) => (target ? one.target !== target.name : !tables.backupTargets.has(one.target)));
+  if (target)
+    turn.record = retained(turn.record, target.name, Math.min(mostDays, Math.max(1, settings.keep.daily ?? 0, minRetentionDaysOf(target))));
+  // An order ends in a transaction of its own, so that its repository is known to be free.
+  if (turn.writes.length === 0) startWork(turn, target);
+  const write = { key, record: turn.record, expect: entry?.modRevision ?? 0 };
+  const isSame = sameJson(entry?.record, turn.record);
+  if (isSame && turn.writes.length === 0) return;
+  // An order gives the node the password of the repository.
+  const home = tables.volumes.get(service.name)?.get(volume.slot);
+  const guards = [...(home ? [home] : []), ...(isSame && entry ? [entry] : [])].map((one) => ({
+    key: one.key,
+    modRevision: one.modRevision,
+  }));
+  planAction(context, 'archive_advance', key, turn.record.obstacle ?? 'it continues', [...(isSame ? [] : [write]), ...turn.writes], guards);
+}
+
+/** Ends an order that has a result, or can no longer get one. */
+function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
+  const { context, record, slot } = turn;
+  const { nowMs, tables } = context.snapshot;
+  const { record: order } = entry;
+  const { archive: work, node_id: node, status } = order;
+  if (!work) return;
+  const needsApp = work.work === 'base' || work.work === 'wal';
+  const isObsolete = order.repository?.path !== record.repository || (needsApp && work.after !== undefined && !record.bases.some(isOpen));
+  const isLost = node !== slot.volume.node_id || ['lost', 'failed'].includes(context.nodes.get(node).health);
+  const isInterrupted = isLost || (needsApp && assignmentOf(context, slot.volume)?.desired !== 'running');
+  const isLate = nowMs - msOf(work.since) > (work.work === 'wal' ? hourMs : dayMs);
+  const problem = status?.state === 'failed' ? (status.problem ?? 'the agent reported no reason') : isLate ? 'timed out' : undefined;
+  let next = record;
+  let result: RequestResult | undefined;
+  if (status?.state === 'done' && !isObsolete) {
+    next = recordAfter(record, { order, work, status, nowMs, epoch: tables.meta?.record.epoch ?? 0 });
+    result = { snapshot: order.snapshot };
+  } else if (!isObsolete && !isInterrupted) {
+    if (problem === undefined) return void turn.orders.push(order);
+    const isRefuted = (base: Base): boolean => base.id === order.snapshot && status?.state === 'failed' && !status.inconclusive;
+    const bases = record.bases.map((one) => (isRefuted(one) ? { ...one, has_failed: true } : one));
+    [next, result] = [failed({ ...record, bases }, work.work, problem, nowMs), { problem }];
+  }
+  const answers = result ? resultWrites(context, { ...record, slot: record.slot + archiveSuffix }, work.requests ?? [], result) : [];
+  if (!answers) return void turn.orders.push(order);
+  const { pruning_since: _pruning, ...afterPrune } = next;
+  turn.record = work.work === 'prune' ? afterPrune : next;
+  turn.writes.push(remove(entry), ...answers);
+}
+
+const runs = ({ orders }: Turn, work: ArchiveWork['work']): boolean => orders.some(({ archive }) => archive?.work === work);
+
+/** Checks whether work is due, and no order does it. After a failure, it waits for a pause. */
+function isDue(turn: Turn, work: ArchiveWork['work'], dueMs: number, { at, failures }: Archive['base'] = { at: '' }): boolean {
+  const retryAt = Math.max(dueMs, failures === undefined ? 0 : msOf(at) + pauseAfterMs(failures));
+  if (runs(turn, work) || retryAt === Infinity) return false;
+  if (retryAt > turn.context.snapshot.nowMs) turn.context.blocked.push({ key: turn.key, ...explain('schedule'), retryAt });
+  return retryAt <= turn.context.snapshot.nowMs;
+}
+
+type Fields = Partial<Omit<VolumeOrder, 'archive'>> & { archive: Omit<ArchiveWork, 'since' | 'source'> };
+
+/** Returns an order for the node of a slot. */
+export function archiveOrderOf(
+  { snapshot }: PlanContext,
+  { source, volume }: ArchivedSlot,
+  { app }: Approach,
+  fields: Fields,
+): VolumeOrder {
+  const archive = { ...fields.archive, source, since: timestamp(snapshot.nowMs) };
+  const id = `${archive.work}-${sha256Hex(`${snapshot.nonce} ${snapshot.revision} ${ownerOf(volume)}`).slice(0, 12)}`;
+  const order = { node_id: volume.node_id, order_id: id, owner: ownerOf(volume), task: 'archive', volumes: [], app, ...fields, archive };
+  return JSON.parse(JSON.stringify(order)) as VolumeOrder;
+}
+
+function give(turn: Turn, approach: Approach, target: BackupTarget, fields: Fields): void {
+  const record = archiveOrderOf(turn.context, turn.slot, approach, { repository: repositoryOf(turn.record, target), ...fields });
+  turn.writes.push({ key: turn.context.key('volume-order', record.node_id, record.order_id), record, expect: 0 });
+  turn.orders.push(record);
+}
+
+/** `target`: undefined if the server needs no archive. */
+function startWork(turn: Turn, target: BackupTarget | undefined): void {
+  const { context, slot } = turn;
+  const { backupTargets, meta } = context.snapshot.tables;
+  const [reading, isDrill] = [approachOf(context, slot, 'verify', true), whyReadOnly(meta?.record) !== undefined];
+  const found = approachOf(context, slot, 'backup', true);
+  const beside = 'problem' in found || found.revision !== undefined ? found : { problem: 'it has no instance' };
+  if ('problem' in beside && turn.record.active_since !== undefined) turn.record.obstacle = beside.problem.slice(0, 1000);
+  if (!target) {
+    // An order needs a repository. A base backup that has failed may have left a spool.
+    const last = backupTargets.get(turn.record.bases[0]?.target ?? '')?.record ?? slot.settings.target;
+    const { base, last_order: lastOrder, wal } = turn.record;
+    const hasSpool = lastOrder !== undefined || (base?.problem !== undefined && msOf(base.at) > msOf(wal?.at));
+    const isEnding = last && hasSpool && !isDrill && !('problem' in beside) && isDue(turn, 'wal', 0, turn.record.wal);
+    if (isEnding) give(turn, beside, last, { archive: { work: 'wal' } });
+  } else if (turn.record.epoch !== (meta?.record.epoch ?? 0)) {
+    delete turn.record.pruning_since;
+    if (!('problem' in reading) && isDue(turn, 'find', 0, turn.record.base))
+      give(turn, reading, target, { task: isDrill ? 'replay' : 'archive', archive: { work: 'find' } });
+  } else if (turn.record.active_since !== undefined && !prune(turn, target, reading)) {
+    if (!('problem' in beside)) save(turn, target, beside);
+    verify(turn, reading);
+  }
+}
+
+/** Checks whether the slot's dump is being saved or verified, which needs the same room as a base backup. */
+function hasDumpRunning({ context: { snapshot }, record: { service, slot } }: Turn): boolean {
+  const { backup, due_at: due, obstacle, running } = snapshot.tables.backups.get(service)?.get(slot)?.record ?? {};
+  return !!running || (due !== undefined && msOf(due) <= snapshot.nowMs && (obstacle ?? backup?.problem) === undefined);
+}
+
+function nextRunMs({ context }: Turn, schedule: Schedule | undefined, afterMs: number): number {
+  return (schedule && context.snapshot.schedules.nextRun(schedule, afterMs)) ?? afterMs + dayMs;
+}
+
+function save(turn: Turn, target: BackupTarget, approach: Approach): void {
+  const { record, slot } = turn;
+  const open = record.bases.filter(isOpen);
+  const [[newest], oldest, after = ''] = [open, open.at(-1), record.last_order];
+  if (!newest || !oldest?.segment) {
+    if (!runs(turn, 'wal') && isDue(turn, 'base', 0, record.base)) give(turn, approach, target, { archive: { work: 'base' } });
+    return;
+  }
+  const { at, failures } = record.wal ?? {};
+  if (isDue(turn, 'wal', msOf(at) + (failures === 1 ? firstRetryMs : walEveryMs))) {
+    const work = { work: 'wal', after, bases: open.map(({ id }) => id), segment: oldest.segment } as const;
+    const previous = oldest.wal[0] && { wal: oldest.wal[0].id };
+    give(turn, approach, target, { archive: { ...work, ...previous, ...(failures !== undefined && { is_retry: true }) } });
+  }
+  // A schedule of hours is meant for dumps.
+  const isUrgent = record.is_large || (newest.has_failed && record.verify?.failures === 1);
+  const dueMs = isUrgent ? 0 : nextRunMs(turn, slot.settings.schedule, msOf(newest.at) + 12 * hourMs);
+  if (newest.wal.length > 0 && !hasDumpRunning(turn) && isDue(turn, 'base', dueMs, record.base))
+    give(turn, approach, target, { archive: { work: 'base', after } });
+}
+
+/** Replays each base backup once it has all its WAL; at once too, unless it continues a good one. On a schedule or a request: the newest. */
+function verify(turn: Turn, approach: Approach | Obstacle): void {
+  const { context, record, slot } = turn;
+  const { tables } = context.snapshot;
+  const id = verifiedSlotOf(record);
+  if (!id || runs(turn, 'verify')) return;
+  const requests = openRequests(tables, id)
+    .slice(0, 32)
+    .map(({ request_id: request }) => request);
+  const isAsked = requests.length > 0;
+  const points = record.bases.flatMap((base): Point[] => {
+    const [[wal], target] = [base.wal, tables.backupTargets.get(base.target)?.record];
+    const isReplayable = wal && target && !('problem' in approach) && whyNotReplayed(context, approach, base) === undefined;
+    return isReplayable ? [{ archive: record, base, wal: wal.id, target, at: wal.until }] : [];
+  });
+  const follows = (base: Base): boolean =>
+    record.bases.some((one) => one !== base && !one.has_failed && msOf(one.wal[0]?.until) >= msOf(base.at));
+  const isUnchecked = ({ at, base }: Point): boolean =>
+    !base.has_failed && (isOpen(base) ? base.verified_until === undefined && !follows(base) : base.verified_until !== at);
+  const { verify: schedule } = slot.settings;
+  // A failure is reported until a verification passes. It may have been one of the target, so the newest one is tried again.
+  const point = isAsked || schedule ? points[0] : (points.find(isUnchecked) ?? (record.verify?.problem && points[0]));
+  if (point && !('problem' in approach)) {
+    const dueMs = schedule && record.verify && !record.verify.problem ? nextRunMs(turn, schedule, msOf(record.verify.at)) : 0;
+    if (isAsked || (!runs(turn, 'base') && !hasDumpRunning(turn) && isDue(turn, 'verify', dueMs, record.verify)))
+      give(turn, approach, point.target, { task: 'replay', ...replayOf(point, { work: 'verify', requests } as const) });
+  } else if (isAsked && !('problem' in approach && approach.isPassing)) {
+    const problem = 'problem' in approach ? approach.problem : 'it has no base backup of this version yet';
+    turn.writes.push(...(resultWrites(context, id, requests, { problem }) ?? []));
+  }
+}
+
+/** Deletes the snapshots that the record does not list, once an hour, right after an upload. Returns whether that is under way. */
+function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle): boolean {
+  const { context, key, orders } = turn;
+  const { memory, nowMs } = context.snapshot;
+  const { pruning_since: since, ...record } = turn.record;
+  const own = record.bases.filter((one) => one.target === target.name);
+  const [saved] = own.flatMap(({ wal }) => wal);
+  if (runs(turn, 'prune')) return true;
+  turn.record = record;
+  if (orders.length > 0 || !saved || 'problem' in approach) return false;
+  const uploadedMs = record.wal?.problem === undefined ? msOf(record.wal?.at) : 0;
+  if (since === undefined && uploadedMs - msOf(record.prune?.at) < hourMs) return false;
+  const [began, keep] = [since ?? timestamp(nowMs), [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((one) => one.id)]))]];
+  const id = `${key} ${began}`;
+  const result = memory.pruned?.get(id) ?? (nowMs - msOf(began) > longestPruneMs ? { problem: 'timed out after 6 hours' } : undefined);
+  if (result) {
+    const missing = 'staying' in result ? keep.filter((one) => !result.staying.includes(one)) : [];
+    turn.record = 'problem' in result ? failed(record, 'prune', result.problem, nowMs) : pruned(record, missing, nowMs);
+    return false;
+  }
+  turn.record = { ...record, pruning_since: began };
+  const repository = repositoryOf(record, target);
+  if (!isRemote(target)) give(turn, approach, target, { archive: { work: 'prune', keep } });
+  else if (since !== undefined) context.prunes.set(id, { target: target.name, saved: saved.id, forget: [], keep, since, repository });
+  return true;
+}

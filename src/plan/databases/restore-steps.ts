@@ -1,0 +1,123 @@
+// Decides the next step of a restore to a point in time. A move restores a whole server, and an order a single database. Pure.
+// Guarantees: a new server starts only with its data. A restore has succeeded only once the server is ready, and accepts the present
+// passwords of its apps.
+import type { DatabaseChange, Service } from '#model/core/generated.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { subsetOf } from '#plan/core/observed-instance.ts';
+import { archivesOf, msOf, outsideWindow, pointOf, replayOf } from '#plan/backups/archives.ts';
+import { approachOf } from '#plan/backups/slot-data.ts';
+import { remove, replace } from '#plan/core/cluster/context.ts';
+import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import { hasEnded, isBeforeSwitch, orderProblemOf, viewMove } from '#plan/volumes/move-record.ts';
+import { archivedSlotOf, archiveOrderOf, whyNotReplayed } from './archive.ts';
+import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
+import { databasesOn, jobNameOf, type Server } from './records.ts';
+
+/** An open restore with its server. */
+interface Restoring {
+  change: DatabaseChange;
+  restore: NonNullable<DatabaseChange['restore']>;
+  entry: Entry<Service>;
+  server: Server;
+}
+
+/** The command writes the move after the change. */
+const moveWithinMs = 60_000;
+/** A transaction is limited. */
+const runsAtOnce = 20;
+
+/** Returns the name under which a restore keeps the database that it replaces. */
+export const keptNameOf = (requestId: string, database: string): string => `before_${requestId}_${database}`.slice(0, 63);
+
+const failure = ({ change, restore }: Restoring, why: string): Step =>
+  ending(change, `could not restore ${restore.database ?? 'it'} to ${restore.at}: ${why.slice(0, 800)}`);
+
+export function nextOfRestore(context: PlanContext, at: Restoring): Step {
+  const { database, restored_at: restoredAt } = at.restore;
+  if (database !== undefined) return followOrder(context, at, database);
+  return restoredAt === undefined ? followMove(context, at) : setPasswords(context, at, restoredAt);
+}
+
+function followMove(context: PlanContext, at: Restoring): Step {
+  const { change, entry, restore } = at;
+  const { nowMs, revision, tables } = context.snapshot;
+  const found = tables.moves.get(context.key('move', change.service, restore.move_id ?? '-'));
+  if (!found?.record.restore?.archive) {
+    const retryAt = msOf(change.since) + moveWithinMs;
+    return nowMs < retryAt ? { change, retryAt } : failure(at, 'its move does not exist');
+  }
+  const { record: move } = found;
+  const cancel = move.desired === 'cancelled' ? [] : [replace(found, { ...move, desired: 'cancelled' })];
+  const { message, problem = 'no reason is recorded' } = viewMove(tables, move);
+  if (!hasEnded(move)) return { ...waiting(change, message), writes: change.cancelled && isBeforeSwitch(move) ? cancel : [] };
+  // The change reports the failure, so the move's own is dismissed.
+  if (move.phase !== 'done') return { ...failure(at, problem), writes: cancel };
+  const { stopped, ...running } = entry.record;
+  return {
+    ...waiting({ ...change, restore: { ...restore, restored_at: revision } }, 'waiting for the server'),
+    writes: restore.from !== undefined && stopped ? [replace(entry, running)] : [],
+  };
+}
+
+/** Runs the job of each database: its password may have changed since the restored time. */
+function setPasswords(context: PlanContext, { change, entry, restore }: Restoring, restoredAt: number): Step {
+  const { tables } = context.snapshot;
+  const jobs = databasesOn(entry.record, recordsIn(tables.services)).map(jobNameOf).sort();
+  const advice = jobs.length > 0 ? `. Its apps may be unable to log in until: photoncloud-ctl db rotate ${change.service}` : '';
+  const runOf = (job: string) => [...(tables.jobRuns.get(job)?.values() ?? [])].find(({ createRevision }) => createRevision > restoredAt);
+  const due = jobs.filter((job) => !runOf(job));
+  if (due.length > 0) return { change, writes: due.slice(0, runsAtOnce).map((job) => startRun(context, job)) };
+  const all = [
+    { name: 'the server', ...progressOfService(context, entry) },
+    ...jobs.map((job) => ({ name: job, ...progressOfRun(tables, job, runOf(job)?.record) })),
+  ];
+  const open = all.find(({ state }) => state === 'failed') ?? all.find(({ state }) => state === 'waiting');
+  if (!open) return ending(change);
+  if (open.state === 'waiting' && !change.cancelled) return waiting(change, `waiting for ${open.name}: ${open.text}`);
+  return ending(change, `its data is restored to ${restore.at}, but ${open.name} is not done: ${open.text.slice(0, 600)}${advice}`);
+}
+
+/** Returns the slot that accepts writes; undefined during a failover. */
+function primarySlotOf({ snapshot }: PlanContext, { service }: Server): string | undefined {
+  if (!replicatedVolumeOf(service.run)) return '0';
+  const members = [...(snapshot.tables.instances.get(service.name)?.values() ?? [])].map(({ record }) => record);
+  const primary = members.find((one) => subsetOf(one) === 'primary');
+  return primary && String(primary.slot ?? 0);
+}
+
+function followOrder(context: PlanContext, at: Restoring, database: string): Step {
+  const { change, restore, server } = at;
+  const { tables } = context.snapshot;
+  const [owner, id] = [`database-change/${change.service}`, `restore-${change.request_id}`];
+  const kept = keptNameOf(change.request_id, database);
+  const order = entriesOf(tables.orders).find(({ record }) => record.owner === owner && record.order_id === id);
+  if (order) {
+    const { node_id: node, status } = order.record;
+    const [problem, writes] = [orderProblemOf(order.record), [remove(order)]];
+    if (status?.state === 'done') return { ...ending(change), writes };
+    if (status?.state === 'failed') return { ...failure(at, problem ?? ''), writes };
+    if (!change.cancelled && !['lost', 'failed'].includes(context.nodes.get(node).health))
+      return waiting(change, problem ?? `replaying the WAL and loading ${database} on ${node}`);
+    const why = change.cancelled ? 'it was cancelled' : `the node ${node} is lost`;
+    return { ...failure(at, `${why}. It was replaced only if the server has the database ${kept}`), writes };
+  }
+  if (change.cancelled) return failure(at, 'it was cancelled');
+  const primary = primarySlotOf(context, server);
+  if (primary === undefined) return waiting(change, 'waiting for a primary');
+  const slot = archivedSlotOf(tables, server, tables.volumes.get(change.service)?.get(primary)?.record);
+  const approach = slot && approachOf(context, slot, 'backup');
+  if (!approach || 'problem' in approach || approach.revision === undefined)
+    return failure(at, approach && 'problem' in approach ? approach.problem : 'the server does not run');
+  // A directory may have only the archive of its own node.
+  const archives = archivesOf(tables, change.service).sort(
+    (a, b) => Number(b.slot === slot.volume.slot) - Number(a.slot === slot.volume.slot),
+  );
+  const point = pointOf(archives, tables, restore.at);
+  const refusal = point ? whyNotReplayed(context, approach, point.base) : outsideWindow;
+  if (!point || refusal !== undefined) return failure(at, refusal ?? '');
+  const work = { work: 'restore', database, kept_as: kept } as const;
+  const record = archiveOrderOf(context, slot, approach, { owner, order_id: id, task: 'replay', ...replayOf(point, work) });
+  return { change, writes: [{ key: context.key('volume-order', record.node_id, id), record, expect: 0 }] };
+}

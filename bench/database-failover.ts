@@ -2,7 +2,7 @@
 // One machine has both primaries, so each cut measures both under the same load. Only our writes also pass a route and an app.
 import { inNet } from '#e2e/harness/net.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { openShop, operatorOn } from '#e2e/machines/availability.ts';
+import { longestGapS, openShop, operatorOn } from '#e2e/machines/availability.ts';
 import { containerOf } from '#e2e/machines/databases.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { patroniSettings } from '#plan/databases/member-script.ts';
@@ -33,8 +33,6 @@ async function setUpByHand(machine: Machine, all: readonly Machine[], primary: M
   await machine.must(`docker run --detach --name by-hand --init --network host --user postgres --env PATRONI_CONFIGURATION='${JSON.stringify(config)}' \
     $(docker inspect --format '{{.Image}}' ${containerOf('main')}) sh -c '${etcd} & exec patroni'`);
 }
-
-const longestGapS = (timesMs: readonly number[]): number => Math.max(...timesMs.slice(1).map((ms, at) => ms - (timesMs[at] ?? ms))) / 1000;
 
 export async function databaseFailover(): Promise<Figure[]> {
   const shop = await openShop('bench-database-failover');

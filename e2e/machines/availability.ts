@@ -14,7 +14,6 @@ import type { Machine } from './machine.ts';
 import { trustSsh } from './packages.ts';
 import { etcdProgram } from './systems.ts';
 import { setFloatingAddress, settledHolder } from './floating-address.ts';
-import { setTimings } from '#e2e/harness/cluster.ts';
 
 /** Responds to `/NUMBER` with 200 only after the database has committed that number, and to `/0` without a write. */
 const app = String.raw`use IO::Socket::INET; $SIG{CHLD} = 'IGNORE';
@@ -58,6 +57,10 @@ export interface Writer {
   writesAgain(): Promise<void>;
   stop(): void;
 }
+
+/** Returns the longest pause between these times, in seconds. */
+export const longestGapS = (timesMs: readonly number[]): number =>
+  Math.max(...timesMs.slice(1).map((ms, at) => ms - (timesMs[at] ?? ms))) / 1000;
 
 let writers = 0;
 
@@ -141,7 +144,7 @@ export const faults = {
 
 /** Installs three machines, and runs the commands of docs/high-availability.md. */
 export async function openShop(name: string): Promise<Shop> {
-  const cluster = await installCluster({ name, machines: [{ roles: 'ingress' }, {}, {}] });
+  const cluster = await installCluster({ name, machines: [{ roles: 'ingress' }, {}, {}], hasDefaultTimings: true });
   const { first, machines, net } = cluster;
   const [apt, address] = [await serveApt(net.gateway), net.address(100)];
   const started: Writer[] = [];
@@ -158,8 +161,6 @@ export async function openShop(name: string): Promise<Shop> {
   try {
     const { ctl, sql } = operatorOn(first);
     await Promise.all([addAptPostgres(machines, apt), trustSsh(first, machines.slice(1))]);
-    // No step is manual, so leases expire by themselves. The new store grants them again.
-    await setTimings(cluster.admin.ctl, { lease_s: 30 });
     await ctl('control-plane', 'add', 'node-2', 'node-3', '--etcd', etcdProgram, '--yes');
     assert.equal((await setFloatingAddress(cluster.admin, address)).code, 0);
     await ctl('db', 'create', aptPostgresImage, 'main', '--replicas=3', ...smallServer, '--wait=900s');
@@ -173,6 +174,7 @@ export async function openShop(name: string): Promise<Shop> {
       // No client outside reaches a machine that is cut off, so this one tries its routes from inside.
       const inside = startWriter(machine.ip, (command) => machine.commandLine(['node', ...command.slice(1)]));
       started.push(inside);
+      const from = writer.acknowledged.length - 1;
       const repair = await faults[fault](machine);
       await writer.writesAgain();
       // Otherwise the records from before the fault would pass for its end.
@@ -183,6 +185,8 @@ export async function openShop(name: string): Promise<Shop> {
       await healed();
       await writer.writesAgain();
       inside.stop();
+      const gapS = longestGapS(writer.acknowledged.slice(from).map(({ atMs }) => atMs));
+      process.stderr.write(`${machine.name} ${fault}: the longest gap for writes was ${gapS.toFixed(1)} s\n`);
       await operatorOn(first).assertNoWriteIsLost(...started);
     };
     const surviveOnEach: Shop['surviveOnEach'] = async (fault) => {

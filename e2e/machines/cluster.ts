@@ -49,6 +49,8 @@ export interface InstallOptions {
   flags?: string;
   /** Default: the one that `SYSTEM` names. */
   system?: SystemName;
+  /** Whether leases expire as they do by default. Otherwise a node is lost only when the test says so. */
+  hasDefaultTimings?: boolean;
 }
 
 /** A user with an account on the first machine. */
@@ -107,6 +109,7 @@ export async function installCluster({
   storeFlags,
   flags = '',
   system,
+  hasDefaultTimings = false,
 }: InstallOptions): Promise<InstalledCluster> {
   const hostnames = setups.map((setup, at) => setup.name ?? `node-${at + 1}`);
   const site = await bootMachines(name, hostnames, system);
@@ -120,7 +123,7 @@ export async function installCluster({
       await first.write('/etc/photoncloud/store.env', `FLAGS=--listen-client-url https://${first.ip}:2379 ${storeFlags}\n`);
     await first.must(`photoncloud-ctl install --cluster prod ${flags} ${own.roles === 'ingress' ? '' : '--no-ingress'}`);
     const admin = await personOf(first, 'root', '/etc/photoncloud/config.toml');
-    await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
+    if (!hasDefaultTimings) await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
     if (own.labels !== undefined) await first.must(`photoncloud-ctl node label ${first.name} ${own.labels.replaceAll(',', ' ')}`);
     if (own.agent) await configureAgent(first, own.agent);
     await onAll(others, async (setup, at) => setup.joins === false || joinNode(machine(at + 2), setup, admin));

@@ -108,7 +108,7 @@ test('a restored backup replaces the data of all members', async () => {
   writer.stop();
   await onAll(cluster.machines, (machine) => machine.must('mkdir -p /srv/backups'));
   await on.ctl('backup', 'target', 'add', 'disk', '/srv/backups');
-  await on.ctl('backup', 'run', 'main', wait);
+  await on.ctl('backup', 'run', 'main');
   await on.sql('DROP TABLE writes');
   await on.ctl('backup', 'restore', 'main');
   await on.redundant();

@@ -5,6 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { KeepalivedConfig, KeepalivedView } from '#plan/core/node/keepalived-view.ts';
+import { recentPeers } from '#plan/ingress/node/keepalived.ts';
 import type { ObservedProcess, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { hasJoined } from '#agent/certificates/node-certificate.ts';
@@ -31,8 +32,6 @@ interface Known {
 
 const lookEveryMs = 500;
 const networksEveryMs = 5000;
-/** Longer than the agent of a removed peer needs to stop its keepalived. */
-const keepPeersMs = 60_000;
 const stopS = 5;
 
 function startedFor(process: ObservedProcess | undefined): KeepalivedView['started'] {
@@ -44,7 +43,7 @@ export class Keepalived implements Part {
   readonly #options: Options;
   readonly #directory: string;
   /** When the ingress record last had each peer. */
-  readonly #peers = new Map<string, number>();
+  #peers: ReadonlyMap<string, number> = new Map();
   #networks: { found: KeepalivedView['networks']; atMs: number } | undefined;
   #isRefused: boolean | undefined;
   #loaded: KeepalivedConfig | undefined;
@@ -141,8 +140,7 @@ export class Keepalived implements Part {
     const { clock, config, files, floatingNetwork, localNetwork } = this.#options;
     const nowMs = clock.monotonic();
     const peers = floating?.peers ?? [];
-    for (const peer of peers) this.#peers.set(peer, nowMs);
-    for (const [peer, atMs] of this.#peers) if (nowMs - atMs >= keepPeersMs) this.#peers.delete(peer);
+    this.#peers = recentPeers(this.#peers, peers, nowMs);
     if (!this.#networks || nowMs - this.#networks.atMs >= networksEveryMs) {
       const all = (await localNetwork?.interfaces()) ?? [];
       this.#networks = {

@@ -54,6 +54,10 @@ async function setAddress(to: string): Promise<void> {
   assert.equal(code, 0, stderr);
 }
 
+/** Sets the address as the guide does. */
+const editAddress = (to: string) =>
+  one.run(`EDITOR="sed -i -e '1i floating_address: ${to}' -e /^floating_address/d" photoncloud-ctl edit cluster`);
+
 /** Drops packets of a machine while `during` runs. */
 async function dropping(machine: Machine, hook: 'input' | 'output', match: string, during: () => Promise<unknown>): Promise<void> {
   await machine.must(
@@ -81,7 +85,8 @@ afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 test('no node takes the address of a node, of another device, or of another subnet', async () => {
-  await setAddress('192.0.2.7');
+  const { code, stdout } = await editAddress('192.0.2.7');
+  assert.match(`${code} ${stdout}`, /^1 .*in no subnet of an ingress node/s);
   await says('problems', /192\.0\.2\.7: it is in no subnet of an ingress node/);
   await setAddress(two.ip);
   await says('problems', /it is the own address of node-2/);
@@ -91,8 +96,18 @@ test('no node takes the address of a node, of another device, or of another subn
   assert.equal((await cluster.admin.ctl(['doctor', 'ingress'])).code, 1);
 });
 
+test('without keepalived, edit names the package, and the node takes part once it has it', async () => {
+  await three.must('mv /usr/sbin/keepalived /usr/sbin/keepalived.off');
+  const { code, stderr, stdout } = await editAddress(cluster.net.address(101));
+  await three.must('mv /usr/sbin/keepalived.off /usr/sbin/keepalived');
+  assert.notEqual(code, 0);
+  assert.match(stdout + stderr, /node-3: this node cannot hold.*to fix it: .*package keepalived/s);
+  await settledHolder(cluster.admin, 2);
+});
+
 test('the node with the controller holds the address, and serves routes and dashboard there', async () => {
-  await setAddress(address);
+  const { code, stderr, stdout } = await editAddress(address);
+  assert.match(`${code} ${stdout}${stderr}`, /^0 .* is held by node-\d; node-\d, node-\d can take over/s);
   await says('status', /address .* is held by node-1; node-2, node-3 can take over/);
   await heldByOneOf([one], [two, three]);
   await dashboardAnswers();
@@ -200,7 +215,11 @@ test('with three controllers, the dashboard follows the address, also away from 
 });
 
 test('with a command, the holder runs it, and one whose command fails gives way', async () => {
-  const command = ['sh', '-c', 'if [ -e /root/broken ]; then echo "no token"; exit 3; fi; echo "$FLOATING_ADDRESS" >/root/moved'];
+  const command = [
+    'sh',
+    '-c',
+    'if [ -e /root/broken ]; then echo "no token"; exit 3; fi; echo "$FLOATING_ADDRESS" >/root/moved; date +%s >>/root/runs',
+  ];
   await setAddress('shop.example');
   await says('problems', /shop\.example: it is in no subnet/);
   await waitFor('the release', async () => (await machinesWith(address, cluster.machines)).length === 0);
@@ -209,8 +228,12 @@ test('with a command, the holder runs it, and one whose command fails gives way'
   await says('why node/node-1', /could not move shop\.example to this node: no token \(exit code 3\)/);
   await says('problems', /no node reports that it holds/);
   await cluster.configureAgent(two, { floating: { command } });
-  assert.equal(await settledHolder(cluster.admin, 1), 'node-2');
+  assert.equal(await settledHolder(cluster.admin, 0), 'node-2');
   assert.equal(await two.read('/root/moved'), 'shop.example\n');
+  await waitFor('the repeated command', async () => {
+    const runs = (await two.read('/root/runs')).trim().split('\n').map(Number);
+    return Math.max(...runs) - Math.min(...runs) > 65;
+  });
   await one.must('rm /root/broken; systemctl restart photoncloud-agent');
   await waitFor('the problem to end', async () => !(await cluster.admin.ctl(['problems'])).stdout.includes('no token'));
   await two.must('systemctl stop photoncloud-agent; kill -STOP $(pgrep -x caddy)');

@@ -5,6 +5,7 @@
 // Writing records
 export { applyDocuments, diffDocuments, putRecord } from '#ops/records/apply.ts';
 export { readForEdit, writeEdit } from '#ops/records/edit.ts';
+export { waitFloatingAddress } from '#ops/ingress/floating-address.ts';
 export { deleteRecords } from '#ops/write/delete.ts';
 export { bindVolume } from '#ops/volumes/bind.ts';
 export { cancelMove, chooseVolume, copyVolume, listMoves, moveVolume, waitMove } from '#ops/moves/moves.ts';

@@ -25,8 +25,9 @@ test('connected nodes are a success, which says that no call was tried', async (
   assert.match(await enable({}), /^0 .*connected to b.*tried no call between containers/s);
 });
 
-test('a node whose policy keeps its containers from being routed is a failure', async () => {
-  const said = await enable({ local_calls: false });
-  assert.match(said, /^1 .*not routed: it has policy.local_calls = false.*to fix it: remove that/s);
-  assert.doesNotMatch(said, /tried no call/);
+test('a node whose policy keeps its containers from being routed is no failure, and its line says so', async () => {
+  assert.match(
+    await enable({ local_calls: false }),
+    /^0 .*connected to b; its containers are not routed, as it has policy.local_calls = false/s,
+  );
 });

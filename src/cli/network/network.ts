@@ -8,7 +8,7 @@ import { printText } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
 const untested =
-  'this has tried no call between containers: the agents now do that, and photoncloud-ctl problems shows a path that fails\n';
+  'this command has tried no call between containers: the agents test the routed ones, and photoncloud-ctl problems shows a path that fails\n';
 
 export function addNetworkCommands(program: Command): void {
   program

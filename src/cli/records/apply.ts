@@ -7,6 +7,7 @@ import { targetOf } from '#plan/apps/rollouts/progress.ts';
 import { collect, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
+import { showWait } from '#cli/output/wait.ts';
 import { exitCodeOf, finishDryRun, printPreview, printWritten } from '#cli/output/written.ts';
 import { readSources } from '#cli/core/sources.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
@@ -51,7 +52,9 @@ export function addApplyCommands(program: Command, stdin: () => Promise<Uint8Arr
 async function apply(context: Context, sources: readonly Source[], flags: GrantFlags, timeoutMs?: number): Promise<number> {
   const written = await withConsent(context, flags, (consent) => context.ops.applyDocuments({ sources, ...consent }));
   printWritten(context, written);
-  return finishWrite(context, written, timeoutMs);
+  const code = await finishWrite(context, written, timeoutMs);
+  if (code !== exitCodes.done || timeoutMs === undefined || !written.some(({ kind }) => kind === 'cluster')) return code;
+  return showWait(context, context.ops.waitFloatingAddress({ timeoutMs }), timeoutMs);
 }
 
 /** Returns the exit code of writes. With `timeoutMs`, first waits until their services are ready. */

@@ -4,7 +4,8 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from '@commander-js/extra-typings';
-import { PhotonError } from '#model/core/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
 import type { Edited, EditTarget } from '#ops/records/edit.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { splitKind } from '#cli/core/command.ts';
@@ -13,7 +14,10 @@ import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/
 import type { Environment } from '#cli/core/options.ts';
 import { printText, renderData } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
+import { showWait } from '#cli/output/wait.ts';
 import { recordName } from '#cli/output/written.ts';
+
+const addressTimeoutMs = 90_000;
 
 /** Adds `edit`; the editor is that of VISUAL or EDITOR. */
 export function addEditCommand(program: Command, env: Environment): void {
@@ -29,19 +33,19 @@ export function addEditCommand(program: Command, env: Environment): void {
     });
 }
 
-async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<void> {
+async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<number> {
   const { base, document, text: broken, ...record } = await context.ops.readForEdit(target);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));
   // A controller chooses both, and the text.
   const file = join(dir, `${(record.id || record.kind).replaceAll('/', '-')}.yaml`);
   const before = broken ?? renderData('yaml', document);
   await writeFile(file, before, { mode: 0o600 });
+  let result: Edited;
   try {
     await runEditor(editor, file);
     const text = await readFile(file, 'utf8');
     const write = (consent: Consent) => context.ops.writeEdit({ ...target, ...consent, base, source: { file, text } });
-    const result: Edited =
-      text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
+    result = text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
     if (result.note) context.terminal.err(`${recordName(record)}: ${visible(result.note)}\n`);
     printText(context, result, ({ changed }) => `${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`);
   } catch (thrown) {
@@ -50,6 +54,9 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
     throw thrown;
   }
   await rm(dir, { recursive: true });
+  if (record.kind !== 'cluster' || !result.changed) return exitCodes.done;
+  const previous = (base as ClusterMeta | undefined)?.floating_address;
+  return showWait(context, context.ops.waitFloatingAddress({ previous, timeoutMs: addressTimeoutMs }), addressTimeoutMs);
 }
 
 async function runEditor(editor: string, file: string): Promise<void> {

@@ -178,7 +178,7 @@ export const ingressReasons = {
   floating_unheld: row(
     { address: 'text' },
     ({ address }) => `no node reports that it holds the floating address ${address}`,
-    'wait some seconds; if it stays, check that an ingress node runs, and run photoncloud-ctl why node/NODE for it',
+    'wait some seconds; if it stays, check that a node with the role ingress runs, and run photoncloud-ctl why node/NODE for it',
     'critical',
   ),
   floating_outside: row(
@@ -225,7 +225,11 @@ export const ingressReasons = {
     ({ address, output }) => `floating.command could not move ${address} to this node: ${output}`,
     'fix the command, then restart the agent',
   ),
-  floating_not_moved: fact({}, () => 'waiting for another node to hold the floating address'),
+  floating_not_moved: row(
+    {},
+    () => 'waiting for another node to hold the floating address',
+    'wait some seconds; if it stays, check that the other ingress nodes reach this one by VRRP and at port 80, and run photoncloud-ctl doctor ingress',
+  ),
   // Events.
   caddy_started: fact({}, () => 'Caddy started'),
   caddy_restarted: fact({}, () => 'Caddy had exited and was restarted'),

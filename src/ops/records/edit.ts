@@ -3,7 +3,7 @@
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { ClusterMeta, Service } from '#model/core/generated.ts';
 import { isObject, parseJson, sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
@@ -22,6 +22,7 @@ import { pinVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { updateRecord } from '#store/update.ts';
 import { completed } from '#ops/write/field-ownership.ts';
 import type { Source } from '#ops/write/manifest.ts';
+import { dashboardWarningOf } from '#plan/ingress/floating-address.ts';
 import { keyAndRevisionOf, entryIn } from '#plan/core/entries.ts';
 
 /** The record to edit. */
@@ -93,7 +94,10 @@ export async function writeEdit(
   const service = kind === 'service' ? (manifest.record as Service) : undefined;
   if (service) refuseNewDatabases(service);
   const edited = service ? pinVersions(service, await readVersions(context, [service])) : manifest.record;
-  const note = service && (await scaledDatabaseNote(context, base as Service | undefined, service));
+  const note =
+    kind === 'cluster'
+      ? dashboardWarningOf(base as ClusterMeta | undefined, edited as ClusterMeta)
+      : service && (await scaledDatabaseNote(context, base as Service | undefined, service));
   const name = nameOf(kind, ids);
   const whole = (record: AnyRecord): AnyRecord => completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
   let isMerged = false;

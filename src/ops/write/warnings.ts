@@ -23,6 +23,7 @@ import { cycleOf } from '#plan/apps/services/dependencies.ts';
 import { duplicateInstancesWarning } from '#plan/nodes/disconnect.ts';
 import { missingModuleDriver } from '#plan/placement/filters.ts';
 import { describeConflict, settleRoutes } from '#plan/ingress/cluster/routes.ts';
+import { dashboardWarningOf } from '#plan/ingress/floating-address.ts';
 import { settleStreams, streamClaims } from '#plan/ingress/cluster/streams.ts';
 import { type AccessQuery, decideAccess, decideAnonymous, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/network/policies/mtls-policy.ts';
@@ -59,7 +60,11 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   await remarkRoutes(context, changes, services);
   await remarkModules(context, services);
   await remarkBackups(context, services);
-  for (const change of changed('cluster')) await checkProxyProtocol(context, change);
+  for (const change of changed('cluster')) {
+    await checkProxyProtocol(context, change);
+    const warning = dashboardWarningOf(change.base as ClusterMeta | undefined, change.record as ClusterMeta);
+    if (warning !== undefined) change.notes.push(warning);
+  }
   const limited = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
   const policies = changed('policy');
   const closing = changed('cluster').filter(({ base, record }) => isClosed(record) && !isClosed(base));

@@ -4,7 +4,8 @@ import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { floatingProblemOf, floatingStateOf } from './floating-address.ts';
+import { emptyText } from '#plan/placement/drain.ts';
+import { floatingProblemOf, floatingProgressOf, floatingStateOf } from './floating-address.ts';
 
 const address = '10.0.0.100';
 type State = NonNullable<Node['floating']>['state'];
@@ -103,4 +104,33 @@ test('a drain waits until another node holds the address, unless no other can', 
   change('n2', reporting('moving', 5));
   assert.equal(drainAfter('n1', reporting('standby', 5)), 'floating_not_moved');
   assert.equal(drainAfter('n2', reporting('holding', 6)), 'done');
+});
+
+const faulty = (type: string, reason = type): Partial<Node> => ({ conditions: [{ type, reason, message: 'broken', since: timestamp(0) }] });
+
+test('a drain does not wait for a standby that cannot win the address, and says that the address has stayed', () => {
+  for (const fault of [faulty('floating_command_failed'), faulty('sidecar_down', 'crashed'), faulty('sidecar_problem', 'port_taken')]) {
+    const { change, cluster } = serving();
+    change('n1', { ...reporting('holding'), intent: 'draining' });
+    change('n2', { ...reporting('standby'), ...fault });
+    cluster.settle();
+    assert.equal(cluster.node('n1')?.conditions?.find(({ type }) => type === 'draining')?.reason, 'done');
+    assert.match(emptyText(cluster.tables, 'n1'), /no other node has taken the floating address/);
+  }
+});
+
+test('a new address is done only once one node holds it, and the others can take over or are outside', () => {
+  const { change, cluster } = serving();
+  const after = (id: string, fields: Partial<Node>): string => {
+    change(id, fields);
+    return Object.values(floatingProgressOf(cluster.tables, 0)).join(' | ');
+  };
+  assert.match(after('n3', reporting('outside')), /^waiting \| waiting for n1, n2 /);
+  assert.match(after('n2', reporting('outside')), /^waiting \| waiting for n1 /);
+  assert.match(after('n1', reporting('outside')), /^failed \| .*in no subnet/);
+  change('n1', reporting('holding'));
+  assert.match(after('n2', { ...reporting('waiting'), ...faulty('floating_failed') }), /^waiting \| n2: broken \| .*package keepalived/);
+  assert.match(after('n2', faulty('caddy_refused')), /^waiting \| n2: broken/);
+  assert.match(after('n2', { ...reporting('holding', 1), conditions: [] }), /^waiting \| .*only one of n1, n2 .*VRRP/);
+  assert.equal(after('n2', reporting('standby')), `done | ${address} is held by n1; n2 can take over`);
 });

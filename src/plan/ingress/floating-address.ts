@@ -2,8 +2,10 @@
 // Guarantees: a node counts only while its agent lives. A node whose agent is absent may still hold the address.
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { type Reason, reasonOf, sentenceOf } from '#model/explain/reasons.ts';
 import { floatingAddressOf } from '#model/ingress/floating-address.ts';
+import { ingressRole, routeProblems } from '#model/ingress/routes.ts';
 import { intentOf, timingsOf } from '#model/nodes/defaults.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
@@ -21,6 +23,13 @@ type Alive = Pick<ReadonlySet<string>, 'has'>;
 const idsOf = (nodes: readonly Node[]): string[] => nodes.map(({ node_id: id }) => id).sort();
 const takenAtMs = ({ floating }: Node): number => parseTimestamp(floating?.since ?? '') ?? 0;
 
+/** Checks whether a node reports a fault for which its keepalived lowers its priority below that of a draining node. */
+const givesWay = ({ conditions = [] }: Node): boolean =>
+  conditions.some(
+    ({ reason, type }) =>
+      ['floating_command_failed', 'sidecar_down'].includes(type) || (type === 'sidecar_problem' && reason === 'port_taken'),
+  );
+
 /** Returns the state of the floating address; undefined if the cluster has none. `alive`: the ids of the nodes whose agent lives. */
 export function floatingStateOf(
   meta: ClusterMeta | undefined,
@@ -35,7 +44,8 @@ export function floatingStateOf(
   const lastMs = Math.max(...holding.map(takenAtMs));
   // The report of a dead holder stays until its lease ends, and an election in the store renews all leases.
   const isRecent = Math.abs(nowMs - lastMs) < 2000 * timingsOf(meta).lease_s;
-  return { address, holders: idsOf(holding.filter((node) => !isRecent || takenAtMs(node) === lastMs)), standbys: idsOf(standby) };
+  const holders = idsOf(holding.filter((node) => !isRecent || takenAtMs(node) === lastMs));
+  return { address, holders, standbys: idsOf(standby.filter((node) => !givesWay(node))) };
 }
 
 /** Returns the node whose own address this is. While there is one, no node takes it. */
@@ -62,6 +72,45 @@ export function describeFloating({ address, holders, standbys }: FloatingState):
   return `${address} ${held}; ${standbys.length > 0 ? standbys.join(', ') : 'no other node'} can take over`;
 }
 
+/** Returns how far the nodes are with a new address. It is done once one holds it, and each other one that takes part can take over. */
+export function floatingProgressOf(
+  { liveness, meta, nodes }: ClusterTables,
+  nowMs: number,
+): { state: 'waiting' | 'done' | 'failed'; text: string; advice?: string } {
+  const all = [...nodes.values()].map(({ record }) => record);
+  const state = floatingStateOf(meta?.record, all, liveness, nowMs);
+  if (!state) return { state: 'failed', text: "the cluster's record no longer has it" };
+  const { address, holders, standbys } = state;
+  const ingress = all.filter((node) => node.roles?.includes(ingressRole) && node.joined_from === undefined && liveness.has(node.node_id));
+  const open = ingress.filter(
+    ({ floating, node_id: id }) =>
+      ![...holders, ...standbys].includes(id) && !(floating?.address === address && floating.state === 'outside'),
+  );
+  const problem = floatingProblemOf(state, all, liveness);
+  if (problem && (open.length === 0 || problem.code === 'floating_of_node'))
+    return { state: 'failed', text: sentenceOf(problem), advice: adviceOn(problem.code) };
+  for (const { conditions = [], node_id: node } of open) {
+    const fault = conditions.find(({ reason, type }) => type.startsWith('floating_') || routeProblems.has(reason));
+    if (fault) return { state: 'waiting', text: `${node}: ${fault.message}`, advice: adviceOn(fault.reason, { node }) };
+  }
+  if (open.length === 0 && holders.length === 1) return { state: 'done', text: describeFloating(state) };
+  const holding = idsOf(ingress.filter(({ floating }) => floating?.address === address && floating.state === 'holding'));
+  if (holding.length > 1)
+    return { state: 'waiting', text: `waiting until only one of ${holding.join(', ')} holds it`, advice: adviceOn('floating_split') };
+  const text = `waiting for ${idsOf(open).join(', ') || 'a holder'}`;
+  return { state: 'waiting', text, advice: `photoncloud-ctl why node/${idsOf(open)[0] ?? 'NODE'}` };
+}
+
+/** Returns a warning for a change of the cluster's record after which each ingress node may be able to pose as the dashboard. */
+export function dashboardWarningOf(
+  before: ClusterMeta | undefined,
+  { dashboard_host: host, floating_address: address }: ClusterMeta,
+): string | undefined {
+  if (host === undefined || address === undefined || (host === before?.dashboard_host && address === before.floating_address))
+    return undefined;
+  return `if ${host} points at ${address}, each ingress node can get the dashboard's certificate, and see sessions. Give the role ingress only to control-plane machines, or point that name at their own addresses`;
+}
+
 /** Checks whether keepalived runs on a node, and finds nothing wrong. */
 export const mayHold = ({ floating }: Node): boolean => ['holding', 'moving', 'standby'].includes(floating?.state ?? '');
 
@@ -72,5 +121,7 @@ export function awaitsFloatingAddress({ liveness, nodes }: ClusterTables, node: 
     record.node_id !== node.node_id && record.floating?.address === node.floating?.address ? record : [],
   );
   const hasMoved = node.floating?.state === 'standby' && others.some(({ floating }) => floating?.state === 'holding');
-  return !hasMoved && others.some((other) => mayHold(other) && liveness.has(other.node_id) && intentOf(other) !== 'draining');
+  return (
+    !hasMoved && others.some((other) => mayHold(other) && !givesWay(other) && liveness.has(other.node_id) && intentOf(other) !== 'draining')
+  );
 }

@@ -71,8 +71,12 @@ function byName(a: LeftOver, b: LeftOver): number {
 }
 
 /** Returns the message for a node without remaining instances. */
-export function emptyText(tables: Pick<ClusterTables, 'volumes'>, nodeId: string): string {
-  return sentenceOf(reasonOf('done', { volumes: dataOn(tables, nodeId) }));
+export function emptyText(tables: Pick<ClusterTables, 'liveness' | 'nodes' | 'volumes'>, nodeId: string): string {
+  const { floating } = tables.nodes.get(nodeId)?.record ?? {};
+  const text = sentenceOf(reasonOf('done', { volumes: dataOn(tables, nodeId) }));
+  return floating?.state === 'holding' && tables.liveness.has(nodeId)
+    ? `${text}. But no other node has taken the floating address: ${floating.address} may fail without this one`
+    : text;
 }
 
 /** Explains why an instance is still on its draining node. */

@@ -73,7 +73,7 @@ function whileDraining(tables: ClusterTables, node: Node, { down: accepted, node
   const [first] = leaving;
   if (first)
     return waiting(`draining, ${count(leaving.length, 'instance')} left: ${first.instance}: ${whyStillOnNode(tables, first).message}`);
-  if (awaitsFloatingAddress(tables, node)) return waiting(explain('floating_not_moved').message);
+  if (awaitsFloatingAddress(tables, node)) return waiting(explain('floating_not_moved').message, adviceOn('floating_not_moved'));
   const down = downWithout(tables, staying).filter((service) => !accepted.includes(service));
   if (down.length === 0) return { ...waiting('rebooting'), act: { order: true } };
   const advice = 'make room on another node, or run the command again and accept that';

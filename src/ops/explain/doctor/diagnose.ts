@@ -4,7 +4,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
-import { diagnose, type Topic, topics, usualTopics } from '#plan/explain/doctor/doctor.ts';
+import { defaultTopics, diagnose, type Topic, topics } from '#plan/explain/doctor/doctor.ts';
 import type { DoctorFacts, StoreFacts } from '#plan/explain/doctor/facts.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import type { IngressFacts } from '#plan/explain/doctor/ingress.ts';
@@ -62,9 +62,7 @@ export async function diagnoseCluster(
   const systems = requested.includes('os') && { systems: await askAgents(context, store.nodes, named, readSystems) };
   const asksMembers = requested.length === 0 || requested.some((topic) => topic === 'store' || topic === 'availability');
   const voters = asksMembers ? await inspectStore(context, (inspector) => inspector.voters()) : undefined;
-  // With one member, the operator has not asked for high availability.
-  const hasMembers = voters && isKnown(voters) && voters.value.length > 1;
-  const asked = requested.length > 0 ? requested : [...usualTopics, ...(hasMembers ? (['availability'] as const) : [])];
+  const asked = requested.length > 0 ? requested : defaultTopics(voters);
   const points = asked.includes('availability') && !store.isNode && { singlePoints: await known(() => readSinglePoints(context, voters)) };
   const facts = { nowMs: context.clock.now(), ...machine, ...ingress, ...pairs, ...systems, ...points };
   return diagnose({ ...facts, store: { ...store, isOwn, voters } }, asked);

@@ -22,5 +22,6 @@ export const tour: Tour = async (ops, context) => {
   const { events, result } = await settle(context, collect(ops.waitConnected(context, { timeoutMs: 1000 })));
   assert.equal(result.outcome, 'timed_out');
   assert.match(JSON.stringify(events), /not connected: its agent does not run/);
+  assert.equal((await settle(context, collect(ops.waitFloatingAddress(context, { timeoutMs: 1000 })))).result.outcome, 'done');
   await assert.rejects(ops.addDevice(context, { name: 'laptop', publicKey: `${'b'.repeat(42)}A=` }), { code: 'unsupported' });
 };

@@ -20,9 +20,13 @@ import { noSinglePoint, type SinglePoint } from './single-points.ts';
 import { checkBackups, checkMasterKey, checkStore } from './store.ts';
 
 /** They send no request to an app. */
-export const usualTopics = ['cert', 'store', 'machine'] as const;
+const usualTopics = ['cert', 'store', 'machine'] as const;
 export const topics = [...usualTopics, 'availability', 'ingress', 'network', 'os'] as const;
 export type Topic = (typeof topics)[number];
+
+/** Returns the topics of a plain `doctor`. With one member of the store, the operator has not asked for high availability. */
+export const defaultTopics = (voters: Known<readonly unknown[]> | undefined): readonly Topic[] =>
+  voters && isKnown(voters) && voters.value.length > 1 ? [...usualTopics, 'availability'] : usualTopics;
 
 const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> = {
   cert: checkCertificates,

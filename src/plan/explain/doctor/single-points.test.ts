@@ -85,9 +85,8 @@ test('a host name is listed while only one node has its certificate', () => {
   assert.deepEqual([point?.message, others], ['these host names have a certificate on one machine only: new (a)', []]);
 });
 
-test('a published port is listed, unless only its machine reaches it', () => {
+test('a published port is listed, even with a load balancer for routes, unless only its machine reaches it', () => {
   const cluster = redundant();
-  changeMeta(cluster, { ingress: undefined });
   for (const [name, address] of Object.entries({ open: '0.0.0.0', local: '127.0.0.1' }))
     cluster.put('service', serviceOf(name, { run: { image: 'app:1', publish: [{ address, host_port: 8080, port: 8080 }] } }));
   assert.ok(pointsOf(cluster).includes('address: these services publish ports at the address of their machine: open'));
@@ -136,6 +135,17 @@ test('a floating address counts once two machines can hold it', () => {
   assert.deepEqual(pointsOf(cluster), [`address: only a can hold the floating address ${address}`]);
   changeNode(cluster, 'b', { floating: { address, state: 'standby', since } });
   assert.deepEqual(pointsOf(cluster), []);
+  changeNode(cluster, 'b', { conditions: [{ type: 'floating_command_failed', reason: 'floating_command_failed', message: 'm', since }] });
+  assert.deepEqual(pointsOf(cluster), [`address: only a can hold the floating address ${address}`]);
+});
+
+test('a floating address without a holder is listed, also without ingress nodes', () => {
+  const [cluster, address] = [redundant(), '10.0.0.100'];
+  changeMeta(cluster, { floating_address: address });
+  for (const fields of [{ floating: { address, state: 'moving', since: '2026-12-01T00:00:00Z' } } as const, { roles: [] }]) {
+    for (const id of ['a', 'b']) changeNode(cluster, id, fields);
+    assert.match(pointsOf(cluster).join(), /address: no node reports that it holds/);
+  }
 });
 
 test('services are listed by their ready instances, and those with volumes only as data', () => {

@@ -3,14 +3,15 @@
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import { isLoopback } from '#model/core/address.ts';
 import type { Node, Service } from '#model/core/generated.ts';
-import { floatingAddressOf } from '#model/ingress/floating-address.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { sentenceOf } from '#model/explain/reasons.ts';
 import { ingressRole, routeProblems } from '#model/ingress/routes.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { isMachineFile, replicatedVolumeOf, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isKnown, type Known, type Unknown } from '#plan/core/finding.ts';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
-import { mayHold } from '#plan/ingress/floating-address.ts';
+import { floatingProblemOf, floatingStateOf } from '#plan/ingress/floating-address.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { readyInstancesOf, type Voter } from '#plan/reboots/impact.ts';
 import { mayWrite } from '#plan/volumes/placement.ts';
@@ -22,7 +23,8 @@ export interface SinglePoint {
   advice: string;
 }
 
-export const noSinglePoint = 'the store, controllers, routes, services and data survive the loss of any one machine';
+export const noSinglePoint =
+  'the store, controllers, routes, services and data survive the loss of any one machine. Not checked: room for the lost instances, and any load balancer';
 
 const addMembers = 'photoncloud-ctl control-plane add MACHINE MACHINE';
 const beyondStacks = {
@@ -32,7 +34,7 @@ const beyondStacks = {
 
 /** Returns the single points of failure, from the control plane to the data. `voters`: the members of the store. */
 export function singlePointsOf(
-  { isPartial, tables }: Pick<ClusterSnapshot, 'isPartial' | 'tables'>,
+  { isPartial, nowMs, tables }: Pick<ClusterSnapshot, 'isPartial' | 'nowMs' | 'tables'>,
   voters: Known<readonly Voter[]>,
   certificates: readonly HostCertificate[],
 ): SinglePoint[] {
@@ -41,10 +43,15 @@ export function singlePointsOf(
   const { bound = [], free = [], replicated = [] } = Object.groupBy(services, groupOf);
   const ofMachines = isPartial
     ? [unchecked('records', beyondStacks)]
-    : [...storePoints(voters), ...controllerPoints(tables), ...ingressPoints(tables, services, certificates), ...addressPoints(tables)];
+    : [
+        ...storePoints(voters),
+        ...controllerPoints(tables),
+        ...ingressPoints(tables, services, certificates),
+        ...addressPoints(tables, nowMs),
+      ];
   return [
     ...ofMachines,
-    ...portPoints(tables, services),
+    ...portPoints(services),
     ...replicaPoints(tables, free),
     ...dataPoints(tables, bound),
     ...memberPoints(tables, replicated),
@@ -121,19 +128,19 @@ function certificatePoints(tables: ClusterTables, certificates: readonly HostCer
   return listing('ingress', 'these host names have a certificate on one machine only', alone, 'photoncloud-ctl tls list');
 }
 
-const hasLoadBalancer = ({ meta }: ClusterTables): boolean => (meta?.record.ingress?.trusted_proxies.length ?? 0) > 0;
-
-function addressPoints(tables: ClusterTables): SinglePoint[] {
-  const [nodes, address] = [ingressNodesOf(tables), floatingAddressOf(tables.meta?.record)];
-  if (nodes.length === 0 || (address === undefined && hasLoadBalancer(tables))) return [];
-  if (address === undefined) {
+function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
+  const [meta, nodes] = [tables.meta?.record, [...tables.nodes.values()].map(({ record }) => record)];
+  const state = floatingStateOf(meta, nodes, tables.liveness, nowMs);
+  if (!state) {
+    if (!nodes.some(isIngress) || meta?.ingress?.trusted_proxies.length) return [];
     const message = 'no address moves between the ingress nodes: the clients of a lost one fail';
     const advice = 'set floating_address (docs/floating-address.md), or name a load balancer in ingress.trusted_proxies';
     return [{ part: 'address', message, advice }];
   }
-  const able = nodes.filter((node) => node.floating?.address === address && mayHold(node) && tables.liveness.has(node.node_id));
-  const ids = able.map(({ node_id: id }) => id);
-  const message = `${ids[0] ? `only ${ids[0]}` : 'no node'} can hold the floating address ${address}`;
+  const problem = floatingProblemOf(state, nodes, tables.liveness);
+  if (problem) return [{ part: 'address', message: sentenceOf(problem), advice: adviceOn(problem.code) }];
+  const ids = [...state.holders, ...state.standbys];
+  const message = `${ids[0] ? `only ${ids[0]}` : 'no node'} can hold the floating address ${state.address}`;
   return isSpread(tables, ids) ? [] : [{ part: 'address', message, advice: 'photoncloud-ctl doctor ingress' }];
 }
 
@@ -143,12 +150,12 @@ function listing(part: SinglePoint['part'], what: string, names: readonly string
   return names.length === 0 ? [] : [{ part, message: `${what}: ${names.toSorted().join(', ')}`, advice }];
 }
 
-function portPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
+function portPoints(services: readonly Service[]): SinglePoint[] {
   const names = services.flatMap(({ name, run, stopped }) =>
     stopped || machinePortsOf(run).every(({ addr }) => isLoopback(addr)) ? [] : name,
   );
   const what = 'these services publish ports at the address of their machine';
-  return hasLoadBalancer(tables) ? [] : listing('address', what, names, 'give them routes instead: docs/routes.md');
+  return listing('address', what, names, 'give them routes instead: docs/routes.md');
 }
 
 function replicaPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {

@@ -4,7 +4,7 @@ import type { IngressTable } from '#model/core/generated.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import { nodeState } from '#plan/loops/node/testing/fixtures.ts';
-import { floatingReport, keepalivedProblem, planKeepalived } from './keepalived.ts';
+import { floatingReport, keepalivedProblem, planKeepalived, recentPeers } from './keepalived.ts';
 
 type View = NonNullable<NodeSnapshot['keepalived']>;
 
@@ -106,4 +106,10 @@ test('in a shutdown, Caddy stops only after keepalived', () => {
       .filter((kind) => kind.startsWith('stop'));
   assert.deepEqual(stops(running), ['stop_keepalived']);
   assert.deepEqual(stops({}), ['stop_caddy']);
+});
+
+test('a removed peer stays for a minute', () => {
+  const seen = recentPeers(new Map(), ['a', 'b'], 0);
+  assert.deepEqual([...recentPeers(seen, ['a'], 59_999).keys()], ['a', 'b']);
+  assert.deepEqual([...recentPeers(seen, ['a'], 60_000).keys()], ['a']);
 });

@@ -20,6 +20,14 @@ export const keepalivedKey = 'keepalived';
 /** VRRP needs an address also if a command moves the real one. This one reaches no network. */
 const marker = { address: '127.0.0.112', device: 'lo' };
 
+/** Longer than the agent of a removed peer needs to stop its keepalived. */
+const keepPeersMs = 60_000;
+
+/** Returns the peers that must get advertisements, each with the time when the ingress record last had it. */
+export function recentPeers(before: ReadonlyMap<string, number>, peers: readonly string[], nowMs: number): Map<string, number> {
+  return new Map([...[...before].filter(([, atMs]) => nowMs - atMs < keepPeersMs), ...peers.map((peer) => [peer, nowMs] as const)]);
+}
+
 /** Checks whether an address can be that of a host in a network such as `10.0.0.1/24`. */
 function isHostIn(address: string, cidr: string): boolean {
   const { base = 0, prefix = 32 } = parseSubnet(cidr) ?? {};

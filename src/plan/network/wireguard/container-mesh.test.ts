@@ -76,7 +76,7 @@ test('a node counts as connected only if both ends are alive and say so', () => 
   cluster.put('node', { node_id: 'b', ip: '192.0.2.2', ...offering('b', 'a') });
   assert.equal(progress(), 'done | connected to b');
   cluster.put('node', { node_id: 'a', ip: '192.0.2.1', ...offering('a', 'b'), policy: { local_calls: false } });
-  assert.match(progress(), /^failed \| connected to b, but its containers are not routed: it has policy.local_calls = false \| remove/);
+  assert.match(progress(), /^done \| connected to b; its containers are not routed/);
   const conditions = [{ type: 'outside_range', reason: 'outside_range', message: 'web is not routed', since: '2026-12-01T00:00:00Z' }];
   cluster.put('node', { node_id: 'a', ip: '192.0.2.1', ...offering('a', 'b'), conditions });
   assert.match(progress(), /^failed \| connected to b, but web is not routed \| .*why node\/a/);

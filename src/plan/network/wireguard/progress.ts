@@ -12,7 +12,7 @@ export interface MeshProgress {
   advice?: string;
 }
 
-/** Returns the progress of a node. Only a range or its policy makes it fail: the operator may install a package or open a port meanwhile. */
+/** Returns the progress of a node. Only a range makes it fail: the operator may install a package or open a port meanwhile. */
 export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: string): MeshProgress {
   const node = nodes.get(id)?.record;
   if (!node) return { state: 'done', text: 'is deleted' };
@@ -37,9 +37,8 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
   if (others.length === 0) return { state: 'done', text: 'has its key; there is no other node' };
   if (node.policy?.local_calls === false)
     return {
-      state: 'failed',
-      text: `${found.join()}, but its containers are not routed: it has policy.local_calls = false`,
-      advice: `remove that from node-agent.toml on ${id}, and restart its agent; or keep it, and its calls pass the sidecars`,
+      state: 'done',
+      text: `${found.join()}; its containers are not routed, as it has policy.local_calls = false: calls by name pass the sidecars`,
     };
   const [obstacle] = routingConditionsOf(node);
   if (!obstacle) return { state: 'done', text: found.join() };

@@ -112,9 +112,18 @@ hold() {
   done 9>&-
 }
 
+# If a link flaps, several of these run at once. The one that keepalived has started last counts.
 changed() {
-  rm -f moved
-  echo "$3" >state.$$ && mv state.$$ state
+  stat=($(</proc/$$/stat))
+  started=$((stat[21] * 2 ** 22 + $$))
+  {
+    flock 8
+    read -r newest <started
+    ((started > newest)) || return
+    echo "$started" >started
+    rm -f moved
+    echo "$3" >state.new && mv state.new state
+  } 8>>started
   [[ $3 != MASTER || \${#command[@]} == 0 ]] || { flock 9 && hold; } 9>lock
 }
 

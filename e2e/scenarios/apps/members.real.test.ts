@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createReadStream } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { after, afterEach, before, test } from 'node:test';
 import { promisify } from 'node:util';
@@ -14,7 +14,6 @@ import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { aptPostgresImage, aptPostgresImport, serveApt } from '#e2e/machines/apt.ts';
 import { partHost } from '#model/network/subsets.ts';
-import { memberFiles } from '#plan/databases/member-script.ts';
 import { newServer, serverOf } from '#plan/databases/records.ts';
 import { memberBuild, withReplicas } from '#plan/databases/replicas.ts';
 import { planDatabaseUpgrade } from '#plan/databases/upgrade.ts';
@@ -23,6 +22,7 @@ const id = `members-${process.pid}`;
 const [image, label] = ['localhost/member:1', `photoncloud.test=${id}`];
 const server = serverOf(withReplicas(newServer({ name: 'main' }, aptPostgresImage, {}) ?? assert.fail(), 3)) ?? assert.fail();
 const { health, run = {} } = server.service;
+const { files = [] } = run;
 const slots = [0, 1, 2];
 const nameOf = (slot: number): string => `${id}-${slot}`;
 const acknowledged: number[] = [];
@@ -50,7 +50,8 @@ async function start(slot: number, role?: string): Promise<void> {
   const env = role === 'single' ? {} : { ...run.env, PHOTONCLOUD_SLOT: slot, ...(role && { PHOTONCLOUD_SEED: role }) };
   const variables = Object.entries({ ...env, POSTGRES_PASSWORD: 'secret' }).map(([name, value]) => `--env=${name}=${value}`);
   const network = [`--network=${id}`, `--network-alias=${partHost('main', slot)}`, '--dns=127.0.0.1'];
-  const volumes = [`--volume=${nameOf(slot)}:${run.volumes?.[0]?.target}`, `--volume=${join(dir, 'script')}:${memberFiles.script}:ro`];
+  const scripts = files.map(({ path }) => `--volume=${join(dir, basename(path))}:${path}:ro`);
+  const volumes = [`--volume=${nameOf(slot)}:${run.volumes?.[0]?.target}`, ...scripts];
   const options = [`--name=${nameOf(slot)}`, `--label=${label}`, '--entrypoint=', ...variables, ...network, ...volumes];
   await docker(['run', '--detach', ...options, image, ...(run.command ?? [])]);
 }
@@ -92,7 +93,7 @@ async function buildImage(): Promise<void> {
 before(async () => {
   [engine, dir] = [await ensureDocker(), await ownDirectory('run')];
   noteContainers(dir, engine.socketPath, label);
-  await writeFile(join(dir, 'script'), run.files?.[0]?.content ?? '');
+  for (const { content, path } of files) await writeFile(join(dir, basename(path)), content ?? '');
   await docker(['network', 'create', `--label=${label}`, id]);
   const archive = process.env['MEMBER_IMAGE'];
   await (archive === undefined ? buildImage() : docker(['load'], createReadStream(archive)));

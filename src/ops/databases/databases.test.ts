@@ -371,6 +371,30 @@ test('replicas keep the volume, password and resources of a server, and no membe
   for (const count of [0, 1, 3]) await assert.rejects(ops.scaleServices(context, { replicas: { main: count } }), /none can be removed/);
 });
 
+test('replicas overwrite no setting of the user: it is kept, or named in a refusal', async () => {
+  const context = await withNodes(await start(), 5);
+  const { health, run } = await read(context, server);
+  const own = { type: 'command', command: ['true'] };
+  await edit(context, server, { health: own });
+  await assertRefused(context, () => replicate(context), /its own health check/);
+  await edit(context, server, { health, extra_ports: [{ port: 9187 }] });
+  await assertRefused(context, () => replicate(context), /its own extra_ports/);
+  const timings = { interval_s: 7, start_period_s: 900 };
+  await edit(context, server, { health: { ...health, ...timings }, extra_ports: undefined, run: { ...run, stop_timeout_s: 200 } });
+  await replicate(context);
+  const first = await read(context, server);
+  assert.partialDeepStrictEqual(first, { health: timings, run: { stop_timeout_s: 200 } });
+
+  const changed = {
+    health: own,
+    extra_ports: [...(first.extra_ports ?? []), { port: 9187 }],
+    run: { ...first.run, build: { script: 'true' } },
+  };
+  await edit(context, server, { ...changed, run: { ...changed.run, files: first.run?.files?.map((one) => ({ ...one, content: 'old' })) } });
+  await replicate(context, 5);
+  assert.deepEqual(await read(context, server), { ...first, ...changed, replicas: 5 });
+});
+
 test('replicas are refused with the reason, and nothing is written', async () => {
   const context = await withNodes(await start(), 3);
   await assert.rejects(replicate(context, 2), /must be 3 or 5/);

@@ -33,6 +33,7 @@ export const memberPorts = { patroni: 8008, etcd: 2379, etcdPeers: 2380 };
 
 export const memberFiles = {
   script: '/usr/local/lib/photoncloud-member.py',
+  check: '/usr/local/lib/photoncloud-member-check.sh',
   patroni: '/tmp/patroni.json',
   /** Exists once the member has been the primary, or has caught up with it. */
   caughtUp: '/tmp/caught-up',

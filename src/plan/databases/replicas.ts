@@ -1,5 +1,6 @@
 // The record of a PostgreSQL server with failover: each slot runs Patroni, and a member of an etcd of the server's own (ADR 33). Pure.
 import type { Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { partHost, slotVariable } from '#model/network/subsets.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { memberCheck, memberFiles, memberPorts, memberScript } from './member-script.ts';
@@ -15,21 +16,32 @@ patroni --version
 ETCDCTL_API=3 etcdctl member add --help | grep -q learner || { echo 'failover needs etcd 3.4: use an image of Debian 12 or newer'; exit 1; }`;
 
 /** Returns why a server can't have replicas; undefined if it can. */
-export function whyNoReplicas({ engine, image, service: { run = {} }, version: [major = 0] }: Server): string | undefined {
+export function whyNoReplicas({ engine, image, service, version: [major = 0] }: Server): string | undefined {
+  const { extra_ports: ports = [], health, run = {}, subsets } = service;
   if (engine.dumps !== 'postgres') return 'only PostgreSQL has failover; MariaDB, Valkey and Redis have one instance';
   if (major < 14) return 'failover needs PostgreSQL 14 or newer';
   if (/:[^/]*alpine/.test(image)) return 'Patroni is installed with apt, which an Alpine image lacks';
   if (replicatedVolumeOf(run)) return undefined;
   if (run.command ?? run.args ?? run.env?.['PGDATA'] ?? run.build)
     return 'it has its own command, args, build or PGDATA. Set parameters with ALTER SYSTEM, and remove these fields';
+  if (health && !sameJson(health.command, ['sh', '-c', engine.check]))
+    return 'it has its own health check, and members need one that follows their replication. Remove the field health';
+  if (ports.length > 0 || subsets)
+    return 'it has its own extra_ports or subsets, which other services would no longer reach. Remove these fields';
   if (run.publish ?? run.host_port) return 'its published port would lead to one member, and not to the primary. Use a TCP route';
   if (run.sandbox?.read_only_root) return 'a member writes to /tmp, which sandbox.read_only_root forbids';
   return run.volumes?.some(({ target }) => target === engine.dataPath(major)) ? undefined : 'it has no volume at its data directory';
 }
 
-/** Returns the record of a server with this many members. Slot 0 keeps the volume of a single server. Idempotent. */
+/** Returns the record of a server with this many members. Slot 0 keeps the volume of a single server. Members only get the current scripts. */
 export function withReplicas({ engine, service, version: [major = 0] }: Server, replicas: number): Service {
-  const { env, files = [], volumes = [] } = service.run ?? {};
+  const { env, files: own = [], stop_timeout_s: stopS = 0, volumes = [] } = service.run ?? {};
+  const scripts = [
+    { path: memberFiles.script, content: memberScript },
+    { path: memberFiles.check, content: memberCheck },
+  ];
+  const files = [...own.filter(({ path }) => !scripts.some((one) => one.path === path)), ...scripts];
+  if (replicatedVolumeOf(service.run)) return { ...service, replicas, run: { ...service.run, files } };
   const target = engine.dataPath(major);
   const hosts = Array.from({ length: Math.max(...memberCounts) }, (_, slot) => partHost(service.name, slot));
   // A container without a slot loads a dump. The shell stays, to collect the processes that Patroni detaches.
@@ -50,7 +62,13 @@ wait $!`;
     update: { deadline_s: 86_400, ...service.update },
     // A machine that reboots keeps its member.
     disconnect: { replace_after_s: 300, ...service.disconnect },
-    health: { type: 'command', command: ['sh', '-c', memberCheck], interval_s: 3, start_period_s: 300 },
+    health: {
+      interval_s: 3,
+      ...service.health,
+      type: 'command',
+      command: ['sh', memberFiles.check],
+      start_period_s: Math.max(300, service.health?.start_period_s ?? 0),
+    },
     run: {
       ...service.run,
       build: { script: memberBuild },
@@ -62,9 +80,10 @@ wait $!`;
         MEMBER_HOSTS: hosts.join(' '),
         PATRONICTL_CONFIG_FILE: memberFiles.patroni,
       },
-      files: [...files.filter(({ path }) => path !== memberFiles.script), { path: memberFiles.script, content: memberScript }],
+      files,
       volumes: volumes.map((one) => (one.target === target ? { ...one, per_slot: true, replicated: true } : one)),
-      stop_timeout_s: 90,
+      // A switchover comes first.
+      stop_timeout_s: Math.max(90, stopS),
     },
   };
 }

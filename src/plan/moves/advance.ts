@@ -5,6 +5,7 @@ import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Move, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -159,7 +160,8 @@ function whyNotStopped({ context, move, others }: Step, group: Group): string | 
       !holdOn(context, { service: name, slot }) &&
       !others.some((other) => other.stopped_at !== undefined && concerns(other, { service: name, slot }));
     const staying = new Set(running.flatMap(({ available, record: { slot = -1 } }) => (available && stays(slot) ? slot : [])));
-    if (replicasOf(service) - own.length - staying.size >= Math.max(1, most))
+    const allowed = replicatedVolumeOf(service.run) ? 1 : Math.max(1, most);
+    if (replicasOf(service) - own.length - staying.size >= allowed)
       return `it waits until the other instances of ${name} are available (update.max_unavailable)`;
   }
   context.holds.push({ ...group, reason: explain('held_for_move', { to: move.to }), isForTasks: true });

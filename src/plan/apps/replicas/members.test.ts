@@ -106,6 +106,22 @@ test('a drained member starts empty on a spare node, unless the drain leaves its
   assert.deepEqual(orders, [['n0', 'outdate', 'commit', 'data']]);
 });
 
+test('a move stops a member only while the others are ready, whatever update.max_unavailable allows', () => {
+  const cluster = new Members(4);
+  cluster.put('service', { ...serverOf(), update: { max_unavailable: 2 } });
+  cluster.becomesReady = ({ slot }) => slot !== 2;
+  cluster.change(2, { state: 'unhealthy' });
+  const to = ['n1', 'n2', 'n3'].find((id) => !cluster.placesOf().includes(id)) ?? '';
+  const move = { move_id: 'm1', service: 'db', slot: 1, from: cluster.nodeOf(1), to, trigger: 'operator' } as const;
+  cluster.put('move', { ...move, created_at: timestamp(cluster.nowMs) }, 'db', 'm1');
+  cluster.settle();
+  assert.deepEqual(cluster.events, []);
+  assert.match(cluster.moves()[0]?.problem ?? '', /waits until the other instances of db are available/);
+  cluster.change(2, { state: 'ready' });
+  cluster.settle();
+  assert.deepEqual([cluster.events, cluster.nodeOf(1)], [['stop 1'], to]);
+});
+
 test('a lost member is rebuilt only while another one is the primary, and does not return with its node', () => {
   const cluster = new Members(4);
   cluster.elects = false;

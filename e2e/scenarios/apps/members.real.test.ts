@@ -149,6 +149,24 @@ test('a single server keeps its data and parameters, accepts writes alone, and b
   await allReady();
 });
 
+test('the check passes with a warning while a setting lets a failover lose writes, or prevents it', async () => {
+  const notes = (warning = ''): Promise<unknown> =>
+    waitFor(`the warning "${warning}"`, async () => (await isReady(0)) === `note: accepts writes${warning && `; warning: ${warning}`}`);
+  await sql(0, 'CREATE ROLE app');
+  for (const subject of ['SYSTEM', 'DATABASE template1', 'ROLE app']) {
+    for (const text of [`ALTER ${subject} SET synchronous_commit = local`, 'SELECT pg_reload_conf()']) await sql(0, text);
+    await notes('synchronous_commit is off');
+    for (const text of [`ALTER ${subject} SET synchronous_commit = on`, 'SELECT pg_reload_conf()']) await sql(0, text);
+    await notes();
+  }
+  const withSettings = (edit: string): Promise<string> => {
+    const script = `sed '${edit}' $PGDATA/patroni.dynamic.json >/tmp/patroni.dynamic.json; PGDATA=/tmp ${health?.command?.join(' ')}`;
+    return docker(['exec', nameOf(0), 'sh', '-ec', script]);
+  };
+  assert.match(await withSettings('s/"synchronous_mode": true/"synchronous_mode": false/'), /warning: synchronous_mode is off$/);
+  assert.match(await withSettings('s/^{/{"pause": true, /'), /warning: Patroni is paused$/);
+});
+
 test('a primary that gets its stop signal switches over first, and a seed that restarts founds nothing', async () => {
   await primaryAmong([0]);
   await docker(['stop', '--time=300', nameOf(0)]);

@@ -83,6 +83,24 @@ export const volumeReasons = {
       `repair the node; or make sure that the lost machines are off, and release all slots but one, which may lack the last writes: ${releaseVolumeCommand(volume)}`,
     'critical',
   ),
+  primary_changing: row(
+    { instances: 'texts' },
+    ({ instances }) => `${instances.join(' and ')} were last reported as the primary, as is usual in a failover`,
+    'nothing: if it lasts, it becomes the problem two_primaries',
+    'notice',
+  ),
+  two_primaries: row(
+    { instances: 'texts' },
+    ({ instances }) => `${instances.join(' and ')} are each a primary, so their data may diverge`,
+    ({ service }) => `stop the consumers of ${service}, and find the instance with the right data: photoncloud-ctl logs ${service}`,
+    'critical',
+  ),
+  health_warning: row(
+    { warnings: 'texts' },
+    ({ warnings }) => `its health check warns: ${warnings.join('; ')}`,
+    ({ service }) =>
+      `change that in the app; for PostgreSQL, see docs/high-availability.md. For the instances: photoncloud-ctl why ${service}`,
+  ),
   member_rebuilt: fact({}, () => 'a member starts empty, and clones the primary'),
   // Copies.
   /** `state`: of the mark. */

@@ -185,7 +185,7 @@ export interface ListedMember extends Pick<ServiceInstance, 'instance_id' | 'nod
 export interface ListedServer {
   server: string;
   image: string;
-  /** `degraded`: it has a primary, and not all of its members are ready. */
+  /** `degraded`: it has a primary, and not all of its members are ready; or it has two primaries. */
   state: 'ready' | 'degraded' | 'not ready' | 'stopped' | 'upgrading';
   /** Of a server with replicas, by slot. */
   members?: ListedMember[];
@@ -221,7 +221,9 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
     const [members, ready] = [allMembers[at], statuses.get(service.name)?.ready ?? 0];
     const isReady = ready > 0 && (members?.some(({ role }) => role === 'primary') ?? true);
     const change = changes.find((one) => one.service === service.name);
-    const usual = service.stopped ? 'stopped' : !isReady ? 'not ready' : members && ready < replicasOf(service) ? 'degraded' : 'ready';
+    const isSplit = statuses.get(service.name)?.conditions.some(({ type }) => type === 'two_primaries');
+    const isDegraded = members && (ready < replicasOf(service) || isSplit);
+    const usual = service.stopped ? 'stopped' : !isReady ? 'not ready' : isDegraded ? 'degraded' : 'ready';
     const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
     const problem = change && changeFailure(change, context.clock.now())?.message;
     const text = change && describeChange(change, context.clock.now());

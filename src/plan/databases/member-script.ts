@@ -339,9 +339,18 @@ finally:
 
 export const memberScript = common + start + run;
 
-/** Passes on the primary, and on a standby that streams. A standby prints a limit of its lag, so that the text seldom changes. */
+/**
+ * Passes on the primary, and on a standby that streams. A standby prints a limit of its lag, so that the text seldom changes.
+ * It warns of settings with which a failover loses writes, or does not happen.
+ */
 export const memberCheck = `[ -e ${memberFiles.caughtUp} ] || { echo 'it is starting, or has not caught up with a primary'; exit 1; }
-lag=$(PATH=/usr/lib/postgresql/$PG_MAJOR/bin:$PATH psql -XAt -U postgres -c "SELECT 'lag up to ' || (4 ^ ceil(log(4, greatest((latest_end_lsn - pg_last_wal_replay_lsn()) / 2 ^ 20, 1)::numeric)))::bigint || ' MiB'
+ask() { PATH=/usr/lib/postgresql/$PG_MAJOR/bin:$PATH psql -XAt -U postgres -c "$1"; }
+lag=$(ask "SELECT 'lag up to ' || (4 ^ ceil(log(4, greatest((latest_end_lsn - pg_last_wal_replay_lsn()) / 2 ^ 20, 1)::numeric)))::bigint || ' MiB'
   FROM pg_stat_wal_receiver WHERE status = 'streaming' UNION ALL SELECT 'accepts writes' WHERE NOT pg_is_in_recovery()") || exit 1
 [ "$lag" ] || { echo 'it does not stream from a primary'; exit 1; }
-echo "note: $lag"`;
+risk=$(ask "SELECT 'synchronous_commit is off' WHERE current_setting('synchronous_commit') IN ('off', 'local')
+  OR EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) one WHERE one ~* '^synchronous_commit=(off|local|false|no|0)$')") || exit 1
+settings=$PGDATA/patroni.dynamic.json
+[ ! -s "$settings" ] || grep -qE '"synchronous_mode": (true|"on"|"quorum")' "$settings" || risk='synchronous_mode is off'
+! grep -qs '"pause": true' "$settings" || risk='Patroni is paused'
+echo "note: $lag\${risk:+; warning: $risk}"`;

@@ -145,6 +145,27 @@ test('without a spare, a lost member waits for its node, and continues on its co
   assert.equal(cluster.status('db')?.ready, 3);
 });
 
+test('two primaries are critical once neither report can be outdated, and a subset of another name may have many members', () => {
+  const cluster = new Members(3);
+  const after = (seconds: number): string[] | undefined => {
+    cluster.wait(seconds);
+    return cluster.status('db')?.conditions.map(({ type }) => type);
+  };
+  cluster.change(1, { subset: 'primary' });
+  assert.deepEqual([after(25), after(20), after(600)], [['primary_changing'], ['two_primaries'], ['two_primaries']]);
+  cluster.change(1, { subset: 'standby' });
+  assert.deepEqual(after(0), []);
+  cluster.change(1, { subset: 'primary' });
+  assert.deepEqual(after(15), ['primary_changing']);
+  cluster.die('n0');
+  assert.deepEqual(after(60), []);
+  cluster.live('n0');
+  cluster.elects = false;
+  cluster.settle();
+  for (const slot of [0, 1, 2]) cluster.change(slot, { subset: 'synced' });
+  assert.deepEqual(after(600), ['subset_empty']);
+});
+
 test('a member whose copy is missing starts empty on its node', () => {
   const cluster = new Members(3);
   const record = cluster.tables.volumes.get('db')?.get('1')?.record ?? assert.fail();

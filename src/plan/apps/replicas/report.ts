@@ -7,6 +7,7 @@ import { emptySubsetOf } from './empty-subset.ts';
 import { planFollow } from './follow-tag.ts';
 import { storedNodesOf } from './last-nodes.ts';
 import type { ManagedService } from './managed-service.ts';
+import { risksOf } from './risks.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 
 /** Returns the status of the service. Also adds what blocks it, and its timers, to the plan. */
@@ -40,7 +41,12 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
       imageToRun(context.snapshot.tables.revisions.get(entry.record.name)?.get(revision)?.record) ??
       (images.size === 1 ? [...images.values()][0]?.digest : undefined),
     blocked: all,
-    conditions: [...empty, ...(images.size > 1 && !entry.record.run?.build ? [differentImages([...images.values()])] : []), ...conditions],
+    conditions: [
+      ...empty,
+      ...risksOf(managed),
+      ...(images.size > 1 && !entry.record.run?.build ? [differentImages([...images.values()])] : []),
+      ...conditions,
+    ],
     lastNodes: storedNodesOf(managed.lastNodes),
   };
 }

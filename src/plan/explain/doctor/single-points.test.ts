@@ -194,6 +194,13 @@ test('replicated data is listed unless a ready majority remains without any one 
   cluster.put('instance', { ...(cluster.instances('db')[0] ?? assert.fail()), subset: 'primary' });
   cluster.settle();
   assert.deepEqual(pointsOf(cluster), []);
+  const noted = (note: string): string[] => {
+    for (const one of cluster.instances('db')) cluster.put('instance', { ...one, health_note: note });
+    cluster.settle();
+    return pointsOf(cluster);
+  };
+  assert.deepEqual(noted('accepts writes; warning: it is paused'), ['data: db: its health check warns: it is paused']);
+  assert.deepEqual(noted('accepts writes'), []);
   cluster.die('c');
   assert.deepEqual(pointsOf(cluster), ['data: db would have no majority of its members; ready: 2 of 3']);
 });

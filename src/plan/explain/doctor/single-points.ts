@@ -190,9 +190,17 @@ function memberPoints(tables: ClusterTables, services: readonly Service[]): Sing
     const [{ kind, name }, replicas] = [service, replicasOf(service)];
     const machines = readyInstancesOf(tables, name).map(({ node_id: id }) => machineOf(tables, id));
     const fewest = Math.min(machines.length, ...machines.map((lost) => machines.filter((one) => one !== lost).length));
-    if (kind === 'job' || replicas === 0 || fewest > replicas / 2) return [];
+    if (kind === 'job' || replicas === 0) return [];
+    const { conditions = [] } = tables.statuses.get(name)?.record ?? {};
+    const risks = conditions
+      .filter(({ type }) => type === 'two_primaries' || type === 'health_warning')
+      .map(({ message }): SinglePoint => ({ part: 'data', message: `${name}: ${message}`, advice: `photoncloud-ctl why ${name}` }));
+    if (fewest > replicas / 2) return risks;
     const message = `${name} would have no majority of its members; ready: ${machines.length} of ${replicas}`;
-    return [{ part: 'data', message, advice: `each member needs a machine of its own. For their state: photoncloud-ctl why ${name}` }];
+    return [
+      { part: 'data', message, advice: `each member needs a machine of its own. For their state: photoncloud-ctl why ${name}` },
+      ...risks,
+    ];
   });
 }
 

@@ -86,6 +86,7 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
   const overlap = update.order === 'start-first' ? Math.min(replicas, existing.filter(({ isEnding }) => isEnding).length) : 0;
   const room = replicas + update.max_surge + overlap - existing.length - found.orphans.length - found.broken.length;
   const imageWait = imageWaitOf(context, service, revision, image, replicas);
+  const emptySubset = emptySubsetOf(found.instances);
   const decision = decideRollout({
     service: entry,
     replicas,
@@ -99,7 +100,8 @@ export function observeService(context: PlanContext, entry: Entry<Service>, back
     running: revisionsOf(running),
     heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
     nowMs,
-    isComplete: isComplete(running, revision, replicas, update.max_unavailable) && emptySubsetOf(found.instances) === undefined,
+    isComplete: isComplete(running, revision, replicas, update.max_unavailable) && emptySubset === undefined,
+    emptySubset,
     available: new Set(running.flatMap(({ available, record }) => (available && record.revision === revision ? [record.slot] : []))).size,
   });
   const adoptions = adoptManual(context, decision.target, found);

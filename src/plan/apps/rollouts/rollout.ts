@@ -4,10 +4,12 @@
 // previous one is known; with auto_rollback, the previous one is restored. A paused rollout replaces nothing, and missing instances run the
 // previous revision. Broken or lost status and revision records do not change this, as the running instances show their revisions.
 // A revision of `update.follow` is rolled back without being asked; if the service has data, the previous image never starts by itself.
+// So is a revision that keeps `run`, and whose new checks of subsets leave the first subset empty.
 // With `update.canary`, nothing is replaced before the promotion. The deadline applies until the canaries are ready; then the rollout is paused.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Run, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { marker } from '#model/databases/marker.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
@@ -55,6 +57,8 @@ export interface RolloutInput {
   nowMs: number;
   /** Whether every slot has an available instance of the revision, and nothing is left to replace. */
   isComplete: boolean;
+  /** The first subset, if instances are ready and none is in it. */
+  emptySubset?: string | undefined;
   /** How many slots have an available instance of the revision. */
   available: number;
 }
@@ -75,7 +79,7 @@ export function decideRollout(input: RolloutInput): RolloutDecision {
       // A paused rollout keeps the instances that it has created, a failed one only the ready ones.
       return !(of === revision && (rollout.state === 'paused' || (rollout.state === 'failed' && isReady)));
     },
-    deadlineMs: rollout.state === 'progressing' ? timeOf(rollout.deadline) : undefined,
+    deadlineMs: rollout.state === 'progressing' ? (wrongChecksAtMs(input, rollout) ?? timeOf(rollout.deadline)) : undefined,
   };
 }
 
@@ -173,6 +177,15 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   const { isComplete, nowMs, revisions, service } = input;
   const { from_revision: previous, state } = rollout;
   if (isComplete && !rollout.canary && state !== 'complete' && state !== 'rolled_back') return completed(rollout, input.replicas > 0);
+  if (state === 'progressing' && nowMs >= (wrongChecksAtMs(input, rollout) ?? Number.POSITIVE_INFINITY)) {
+    const empty = `with the checks of revision ${rollout.revision}, no instance was in the subset ${input.emptySubset} for ${emptyS} s`;
+    return {
+      ...rollout,
+      state: 'rolled_back',
+      deadline: timestamp(nowMs),
+      message: `${empty}; the service returns to revision ${previous}`,
+    };
+  }
   if (state !== 'progressing' || nowMs < (timeOf(rollout.deadline) ?? Number.POSITIVE_INFINITY)) return rollout;
   const { auto_rollback: isAsked, deadline_s: deadlineS } = updateSettingsOf(service.record);
   const mayRollBack = isAsked || followedOf(input)?.from !== undefined;
@@ -186,6 +199,24 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   }
   const kept = previous === undefined ? 'its instances are kept' : `ready instances of revision ${previous} are kept`;
   return { ...ended, state: 'failed', message: `${late}; ${kept}` };
+}
+
+/** Longer than a failover. */
+const emptyS = 60;
+
+/**
+ * Returns when the new checks of subsets count as wrong, if that is before the deadline. Nothing shows it earlier: a check for the primary
+ * first runs on one after the previous primary has stopped. Only the same `run` can return safely, as another may have changed the data.
+ */
+function wrongChecksAtMs({ emptySubset, revisions, service, status }: RolloutInput, rollout: RolloutState): number | undefined {
+  if (emptySubset === undefined || service.record.update?.auto_rollback === false) return undefined;
+  const [before, after] = [rollout.from_revision, rollout.revision].map((one = '') => revisions?.get(one)?.record.spec);
+  if (!before || !after || sameJson(before.subsets, after.subsets) || !sameJson(before.run, after.run)) return undefined;
+  const sinceMs = timeOf(status?.record.conditions.find(({ type }) => type === 'subset_empty')?.since);
+  // If the subset was empty before, the rollout may be its repair.
+  if (sinceMs === undefined || sinceMs < (timeOf(rollout.since) ?? 0)) return undefined;
+  const atMs = sinceMs + 1000 * emptyS;
+  return atMs < (timeOf(rollout.deadline) ?? 0) ? atMs : undefined;
 }
 
 function completed(rollout: RolloutState, hasReplicas: boolean): RolloutState {

@@ -101,6 +101,31 @@ test('a rollout does not complete while the first subset is empty, which is unkn
   assert.ok(!cluster.status(db.name)?.conditions.some(({ type }) => type === 'subset_empty'));
 });
 
+test('new checks that leave the first subset empty for a minute are rolled back, unless the app has changed too, or it was empty before', () => {
+  const typo = { ...db, subsets: [{ name: 'primary', port: 8008, path: '/primry' }] };
+  const statesAfter = (next: Service, before = 'primary'): unknown[] => {
+    const cluster = clusterWith(db);
+    for (const subset of ['primary', before]) {
+      cluster.put('instance', { ...(cluster.instances(db.name)[0] ?? assert.fail()), subset });
+      cluster.settle();
+    }
+    cluster.pass(5);
+    cluster.put('service', next);
+    cluster.settle();
+    const states = [35, 25].map((seconds) => {
+      cluster.pass(seconds);
+      cluster.settle();
+      return cluster.status(db.name)?.rollout?.state;
+    });
+    return [...states, ...new Set(cluster.assignments(db.name).map((one) => one.subsets?.[0]?.path))];
+  };
+  assert.deepEqual(statesAfter(typo), ['progressing', 'rolled_back', '/primary']);
+  const stays = ['progressing', 'progressing', '/primry'];
+  assert.deepEqual(statesAfter({ ...typo, run: { image: 'app:2' } }), stays);
+  assert.deepEqual(statesAfter({ ...typo, update: { auto_rollback: false } }), stays);
+  assert.deepEqual(statesAfter(typo, 'standby'), stays);
+});
+
 test('while instances with subsets remain, their slots keep their names, and their calls keep the sidecars', () => {
   for (const next of [{ ...db, replicas: 0 }, plain]) {
     const cluster = clusterWith(db);

@@ -129,6 +129,15 @@ test('only a node on which the service may run builds, and while it has data, on
   assert.equal(cluster.finish(first), 'n0');
 });
 
+test('a draining node builds only if no other node may', () => {
+  const builderOf = (nodes: number, replicas: number): string => {
+    const cluster = new BuildingCluster([serviceOf('db', { replicas })], nodes);
+    cluster.put('node', { ...(cluster.node('n0') ?? assert.fail()), intent: 'draining' });
+    return cluster.deploy(built({ replicas })).finish(first);
+  };
+  assert.deepEqual([builderOf(2, 2), builderOf(2, 1), builderOf(1, 1)], ['n1', 'n1', 'n0']);
+});
+
 test('a node whose policy limits images builds none, and the status says so', () => {
   const cluster = new BuildingCluster([], 1);
   cluster.put('node', { ...(cluster.node('n0') ?? assert.fail()), policy: { registries: ['docker.io'] } });

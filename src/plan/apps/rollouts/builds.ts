@@ -91,14 +91,17 @@ function chooseBuilder(context: PlanContext, request: PlacementRequest, tried: r
     ...[...(tables.volumes.get(service)?.values() ?? [])].map(({ record }) => record.node_id),
   ].sort();
   const running = [...(tables.assignments.get(service)?.values() ?? [])].map(({ record }) => record.node_id).sort();
-  const own = [...running, ...withData].find((node) => isNew(node) && mayBuild(context, request, node));
-  if (own !== undefined) return own;
+  const own = [...running, ...withData].filter((node) => isNew(node) && mayBuild(context, request, node));
+  const staying = own.find((node) => context.nodes.get(node).intent !== 'draining');
+  if (staying !== undefined) return staying;
   const place = (isAllowed: (node: Node) => boolean) => {
     const uses = fleet.uses.filter(({ node }) => isNew(node.node_id) && isAllowed(node));
     return new Placer({ ...fleet, uses }, request).place({ ...request, boundTo: mayWrite(run) ? withData[0] : undefined });
   };
   const placed = place(canSend);
   if (placed.ok) return placed.use.view.id;
+  // A draining node is the last choice: it may be turned off before another node has the image.
+  if (own[0] !== undefined) return own[0];
   const closed = place(() => true);
   if (!closed.ok) return closed.reason ?? explain('image_building', {});
   return explain('build_failed', { node: closed.use.view.id, problem: 'no other node could get it, because agent_api is off there' });

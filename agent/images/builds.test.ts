@@ -49,7 +49,7 @@ test('a build that has failed twice reports its last lines until a later attempt
   assert.equal(build.reports.filter(({ problem }) => problem).length, 1);
   assert.deepEqual(build.reports.slice(-2), [
     { output: 'E: no such package' },
-    { problem: 'the script exited with 100: Reading  E: no such package' },
+    { problem: 'the script exited with 100: Reading  E: no such package', attempt: 2 },
   ]);
 });
 
@@ -64,7 +64,7 @@ test('a build waits for its bridge and for the previous build, which ends at its
   assert.deepEqual([node.started, next.reports], [['slow'], [{ output: 'another build runs first' }]]);
   await clock.until(() => next.image === id, 3_600_000);
   await clock.advance(1_900_000);
-  assert.deepEqual(slow.reports.at(-1), { problem: 'timed out after 30 minutes' });
+  assert.deepEqual(slow.reports.at(-1), { problem: 'timed out after 30 minutes', attempt: 2 });
 });
 
 test('many builds of one stack delay that of another one only once', async (t) => {

@@ -59,7 +59,8 @@ export class Builds implements OrderHandler {
       } catch (thrown) {
         run.signal.throwIfAborted();
         const problem = late.signal.aborted ? `timed out after ${buildLimits.minutes} minutes` : asPhotonError(thrown).explain();
-        run.report(failures + 1 >= attempts ? { problem } : { output: 'the first attempt has failed; it tries again' });
+        const attempt = failures + 1;
+        run.report(attempt >= attempts ? { problem, attempt } : { output: 'the first attempt has failed; it tries again' });
       } finally {
         timer.cancel();
         this.#isBusy = false;

@@ -4922,6 +4922,10 @@ export interface OrderStatus {
    */
   inconclusive?: boolean;
   /**
+   * With the `problem` of a build: the number of the attempt that has failed.
+   */
+  attempt?: number;
+  /**
    * During a build: its step, or the last line that its script has printed.
    */
   output?: string;
@@ -7286,6 +7290,10 @@ export interface OrderStatus1 {
    * After a failed verification: its cause is not the backup, but a lock or a full disk, for example.
    */
   inconclusive?: boolean;
+  /**
+   * With the `problem` of a build: the number of the attempt that has failed.
+   */
+  attempt?: number;
   /**
    * During a build: its step, or the last line that its script has printed.
    */

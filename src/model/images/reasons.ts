@@ -29,8 +29,9 @@ export const imageReasons = {
     'nothing: its instances start when the image is built',
     'notice',
   ),
+  /** `attempt`: its number, if the node tries again. */
   build_failed: row(
-    { node: 'text', problem: 'text' },
+    { node: 'text', problem: 'text', attempt: 'number?' },
     ({ node, problem }) => `${node} could not build its image: ${problem}`,
     'correct run.build, or fix the cause: the node tries again within five minutes',
   ),

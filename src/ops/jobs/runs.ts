@@ -12,7 +12,7 @@ import { parseWholeIds } from '#ops/store/kinds.ts';
 import { documentOf, readEntries, readOne } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
-import { failedBuild, grantKeys, loginPrefix, missingGrant, missingLogin, startChecker } from '#ops/apps/wait/early-ends.ts';
+import { buildChecker, grantKeys, loginPrefix, missingGrant, missingLogin, startChecker } from '#ops/apps/wait/early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { replaced } from '#plan/apps/rollouts/progress.ts';
 import { type Rows, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
@@ -118,10 +118,11 @@ export function runRows(
   const keys = runs.map(({ run_id: id, service }) => keyOf(clusterId, 'job-run', service, id));
   const rows = runs.map(({ revision, run_id: id, service }, at) => {
     const key = keys[at] ?? '';
-    const checkStarts = startChecker();
+    const [checkStarts, checkBuild] = [startChecker(), buildChecker(clusterId, service)];
     const evaluate = (mirror: Mirror) => {
       const run = mirroredEntry(clusterId, mirror, 'job-run', service, id);
       see?.(run);
+      const unbuilt = checkBuild(mirror);
       const actual = run?.record.revision;
       if (revision !== undefined && actual !== undefined && actual !== revision) return replaced(service, `revision ${actual}`);
       const missing = run && !isOver(run.record) && missingGrant(clusterId, mirror, service, run.record);
@@ -129,8 +130,7 @@ export function runRows(
       const hasNotBegun = run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
       const login = hasNotBegun && missingLogin(clusterId, mirror, service);
       if (login) return login;
-      const build = run?.record.state === 'pending' && run.record.desired !== 'stopped' && failedBuild(clusterId, mirror, service);
-      if (build) return build;
+      if (unbuilt && run?.record.state === 'pending' && run.record.desired !== 'stopped') return unbuilt;
       const tasks = mirroredEntries(clusterId, mirror, 'instance', service).map(({ record }) => record);
       const unstarted = checkStarts(tasks, ({ job }) => revision !== undefined && job?.run_id === id);
       if (unstarted) return unstarted;

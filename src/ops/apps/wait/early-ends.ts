@@ -62,13 +62,19 @@ export function missingLogin(clusterId: string, mirror: Mirror, name: string): P
   return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
 }
 
-/** Returns the failure of a service whose image could not be built; undefined if that has not happened. */
-export function failedBuild(clusterId: string, mirror: Mirror, name: string): Progress | undefined {
-  const status = mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
-  const blocked = status?.blocked.find(({ reason }) => isBuildFailure(reason));
-  if (!blocked || status?.observed_mod_revision !== mirror.get(keyOf(clusterId, 'service', name))?.modRevision) return undefined;
-  const { details, message, reason } = blocked;
-  return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+/** Returns the check whether the build of a service has failed. An attempt from before the wait does not count: its cause may be fixed. */
+export function buildChecker(clusterId: string, name: string): (mirror: Mirror) => Progress | undefined {
+  let earlier: unknown;
+  return (mirror) => {
+    const status = mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
+    const blocked = status?.blocked.find(({ reason }) => isBuildFailure(reason));
+    const attempt = blocked?.details?.['attempt'];
+    earlier = attempt === undefined ? 0 : (earlier ?? attempt);
+    if (attempt === earlier) return undefined;
+    if (!blocked || status?.observed_mod_revision !== mirror.get(keyOf(clusterId, 'service', name))?.modRevision) return undefined;
+    const { details, message, reason } = blocked;
+    return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+  };
 }
 
 /** Returns the check for one row of a wait. It gets all instances of the service each time; `isAwaited` selects those of the change. */

@@ -8,7 +8,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/apps/rollouts/crash-loops.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { failedBuild, loginPrefix, missingGrant, missingLogin, startChecker } from './early-ends.ts';
+import { buildChecker, loginPrefix, missingGrant, missingLogin, startChecker } from './early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { failedProgressOf, type Observed, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
@@ -30,14 +30,15 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
   const rows = targets.map((target) => {
     const { service } = target;
     const crashLoop = crashLoopChecker(clusterId, service, names);
-    const checkStarts = startChecker();
+    const [checkStarts, checkBuild] = [startChecker(), buildChecker(clusterId, service)];
     const evaluate = (mirror: Mirror): Progress => {
       const observed = observe(clusterId, mirror, service);
       const { instances, status } = observed;
       const isSeen = status !== undefined && status.observed_mod_revision >= target.modRevision;
       const unstarted = checkStarts(instances, ({ revision }) => isSeen && revision === status.revision);
       const progress = missingGrant(clusterId, mirror, service) ?? progressOf(target, observed);
-      const withoutImage = missingLogin(clusterId, mirror, service) ?? failedBuild(clusterId, mirror, service);
+      const unbuilt = checkBuild(mirror);
+      const withoutImage = missingLogin(clusterId, mirror, service) ?? unbuilt;
       const failure = progress.state === 'waiting' && (withoutImage ?? unstarted ?? crashLoop(mirror));
       if (failure) return failure;
       return progress.state === 'failed' ? progress : routes(mirror, service, progress);

@@ -18,7 +18,8 @@ class BuildingCluster extends RestoringCluster {
   }
 
   fail(problem: string): void {
-    for (let open; (open = this.builds().find(({ status }) => !status?.problem)); ) this.report({ state: 'running', problem }, open);
+    for (let open; (open = this.builds().find(({ status }) => !status?.problem)); )
+      this.report({ state: 'running', problem, attempt: 2 }, open);
   }
 
   report(status: NonNullable<VolumeOrder['status']>, order = this.builds()[0] ?? assert.fail('there is no build')): void {
@@ -78,6 +79,7 @@ test('until the image is built, the previous revision runs and gets missing inst
   cluster.wait(86_400);
   assert.deepEqual([cluster.images(), cluster.reasons()], [[undefined, undefined], ['build_failed']]);
   assert.match(cluster.status('db')?.blocked[0]?.message ?? '', /n0 could not build its image: E: no such package/);
+  assert.equal(cluster.status('db')?.blocked[0]?.details?.['attempt'], 2);
   cluster.finish(first);
   assert.deepEqual([cluster.images(), cluster.status('db')?.rollout?.state], [[first, first], 'complete']);
 });

@@ -68,7 +68,9 @@ function advanceBuild(context: PlanContext, service: Service, recorded: Entry<Se
   const [orders, tried] = [entries.map(({ key }) => key), entries.map(({ record }) => record)];
   const open = tried.find(({ status }) => status?.image !== undefined) ?? tried.find(({ status }) => status?.problem === undefined);
   if (open) return { wait: followOrder(context, recorded, open), orders };
-  const [failed] = tried.map(({ node_id: node, status }) => explain('build_failed', { node, problem: status?.problem ?? '' }));
+  const [failed] = tried.map(({ node_id: node, status }) =>
+    explain('build_failed', { node, problem: status?.problem ?? '', attempt: status?.attempt }),
+  );
   if (failed && tried.length >= mostBuilders) return { wait: failed, orders };
   const node = chooseBuilder(context, request, tried);
   if (typeof node !== 'string') return { wait: failed ?? node, orders };

@@ -7,6 +7,7 @@ import { followWait } from '#cli/output/wait.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import { describeWindow } from '#plan/backups/archives.ts';
 import { parseImage } from '#plan/databases/engines.ts';
+import { describePreviousData } from '#plan/databases/upgrade.ts';
 import { positiveNumber, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
@@ -132,7 +133,8 @@ function addChanges(db: Command): void {
       const { change, code = exitCodes.done } = id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
       if (code !== exitCodes.done) return code;
       const volume = change?.upgrade?.previous_volume;
-      const kept = volume === undefined ? ' already' : `; the volume ${volume} keeps its previous data`;
+      const { members } = (await context.ops.listDatabases()).find((one) => one.server === server) ?? {};
+      const kept = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
       printText(
         context,
         { server, image: started.image, previous_volume: volume },

@@ -10,7 +10,7 @@ import type { Explanation } from '#plan/explain/why/parts.ts';
 import { explain } from '#plan/explain/why/why.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { jobNameOf, databaseJobOf, newServer, type Server, serverOf, withDatabases } from './records.ts';
-import { planDatabaseUpgrade } from './upgrade.ts';
+import { describePreviousData, planDatabaseUpgrade } from './upgrade.ts';
 
 const versionOf = (digit: number): string => String(digit).repeat(16);
 const serviceIn = (cluster: ModelCluster, name: string): Service => cluster.tables.services.get(name)?.record ?? assert.fail(name);
@@ -416,4 +416,9 @@ test('the controller renews a grant only for a version that the grant names, and
   requestRotation(cluster);
   cluster.settle();
   assert.deepEqual([changeIn(cluster).outcome, cluster.instances('web').map(({ state }) => state)], ['done', ['ready']]);
+});
+
+test('the result of an upgrade names the previous volume of each member', () => {
+  assert.match(describePreviousData('main-data'), /^the volume main-data keeps/);
+  assert.match(describePreviousData('main-data', 3), /^the volumes main-data, main-data.slot-1, main-data.slot-2 keep /);
 });

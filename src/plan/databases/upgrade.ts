@@ -4,7 +4,7 @@ import type { Run, Service } from '#model/core/generated.ts';
 import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
 import { dataVolumeOf, type Server, volumeNameOf } from './records.ts';
 import { marker } from '#model/databases/marker.ts';
-import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
 
 /** The longest deadline of a rollout, after which the upgrade would fail. The jobs end before it. */
 const rolloutS = 86_400;
@@ -92,6 +92,12 @@ export function upgradeOf(server: Service, services: readonly Service[]): Upgrad
   const load = before(server);
   const dump = load && before(load);
   return dump && { server, dump, load };
+}
+
+/** Says which volumes keep the data from before an upgrade: one for each member. */
+export function describePreviousData(volume: string, members = 1): string {
+  const names = Array.from({ length: members }, (_, slot) => volumeOfSlot(volume, slot));
+  return members > 1 ? `the volumes ${names.join(', ')} keep its previous data` : `the volume ${volume} keeps its previous data`;
 }
 
 /** Returns the server's record after its upgrade. If the upgrade has failed, it has the image and the volume that were dumped. */

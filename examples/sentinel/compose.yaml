@@ -2,7 +2,8 @@
 #
 #   PASSWORD=… photoncloud-ctl stack deploy cache --wait
 #
-# Redis replicates asynchronously: a failover can lose the last writes. Sentinel keeps the first password in its volume.
+# Redis replicates asynchronously: a failover can lose the last writes.
+# To change the password, stop the stack first: a replica with the new one cannot follow the previous primary.
 x-member: &member
   image: ${IMAGE:-redis:7}
   environment: { PASSWORD: "${PASSWORD:?}" }
@@ -56,6 +57,9 @@ services:
         sentinel down-after-milliseconds cache 5000
         sentinel failover-timeout cache 15000
         END
+        # The file outlives a password. Sentinel gets the current one as soon as the primary accepts it.
+        until REDISCLI_AUTH=$$PASSWORD redis-cli -h redis ping 2>/dev/null | grep -q PONG &&
+          printf %s "$$PASSWORD" | redis-cli -x -p 26379 sentinel set cache auth-pass | grep -q OK; do sleep 1; done &
         exec redis-server sentinel.conf --sentinel
     x-photoncloud:
       drain_s: 0

@@ -991,7 +991,7 @@ export interface Assignment {
    */
   slot?: number;
   /**
-   * No other slot had a copy of its replicated volume when it was created. The app gets the id of the instance in `PHOTONCLOUD_SEED`.
+   * No other slot has had a copy of its replicated volume since it was created. The app gets the id of the instance in `PHOTONCLOUD_SEED`.
    */
   is_seed?: boolean;
   revision?: RevisionId;

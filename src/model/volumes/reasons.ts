@@ -78,7 +78,7 @@ export const volumeReasons = {
   /** `volume`: the service and slot. */
   member_lost: row(
     { node: 'text', volume: 'text' },
-    ({ node }) => `its copy is on node ${node}, which is failed, and no other member is a ready primary`,
+    ({ node }) => `its copy is on node ${node}, which is failed, and no other member is ready`,
     (_, { volume }) =>
       `repair the node; or make sure that the lost machines are off, and release all slots but one, which may lack the last writes: ${releaseVolumeCommand(volume)}`,
     'critical',

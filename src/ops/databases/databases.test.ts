@@ -10,7 +10,7 @@ import { readRecords } from '#ops/store/read.ts';
 import { collect, opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
 import { putArchive, withController } from '#ops/testing/databases.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
-import { jobNameOf, sqlNameOf } from '#plan/databases/records.ts';
+import { jobNameOf, newServer, sqlNameOf } from '#plan/databases/records.ts';
 
 const time = '2026-12-01T00:00:00Z';
 const resources = { cpu_millicores: 500, memory_bytes: 2 ** 29 };
@@ -420,7 +420,33 @@ test('a deleted server with replicas cannot return as a single one, whose copy m
   await putAs(context, keyOf('demo', 'volume', 'old', '2'), volume);
   const input = { image: 'postgres:17', name: 'old', resources };
   await assert.rejects(ops.createDatabaseServer(context, input), /had more members/);
+  const single = newServer({ name: 'old' }, 'postgres:17', resources)?.service ?? assert.fail();
+  await assertRefused(context, () => apply(context, { ...single, run: { ...single.run, secrets: [] } }), /had more members/);
   await ops.createDatabaseServer(context, { ...input, replicas: 3 });
+});
+
+test('neither the primary nor the last copy is released, and a server whose primary has no agent is degraded', async () => {
+  const context = await withNodes(await start(), 3);
+  await replicate(context);
+  for (const slot of [0, 1, 2]) {
+    const [id, about] = [`main-${slot}`, { service: server, node_id: `n${slot + 1}` }];
+    await putAs(context, keyOf('demo', 'volume', server, `${slot}`), { ...about, slot: `${slot}`, sources: ['data'], created_at: time });
+    const instance = { ...about, instance_id: id, slot, ip: '10.0.0.1', port: 1, state: 'ready', subset: slot ? 'standby' : 'primary' };
+    await putAs(context, keyOf('demo', 'instance', server, id), instance);
+  }
+  const liveness = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'm', boot_id: 'boot', version: '1' };
+  await putAs(context, keyOf('demo', 'liveness', 'n1'), liveness);
+  const release = (...slots: number[]) => ops.releaseVolumes(context, { slots: slots.map((slot) => `main/${slot}`) });
+  await assertRefused(context, () => release(1, 0), /its member is the primary/);
+  await assertRefused(context, () => release(1, 2, 0), /would have no copy/);
+  assert.match(JSON.stringify(await release(1)), /"released".*its member stops/);
+
+  const primary = (await readValid(context, 'instance', [server, 'main-0'])).record;
+  await putAs(context, keyOf('demo', 'instance', server, 'main-0'), { ...primary, state: 'unhealthy', reason_code: 'node_lost' });
+  const status = { observed_mod_revision: 1, desired: 3, ready: 2, updated: 2, blocked: [], conditions: [] };
+  await putAs(context, keyOf('demo', 'service-status', server), status);
+  assert.equal((await ops.listDatabases(context))[0]?.state, 'degraded');
+  await release(0);
 });
 
 test('a restore that cannot succeed is refused, and writes nothing', async () => {

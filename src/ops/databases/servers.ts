@@ -30,7 +30,7 @@ import { changeFailure, describeChange, explainChange } from '#plan/databases/ch
 import { newPassword } from './provide.ts';
 import { keyIdsOf, modRevisionOf, recordIn } from '#plan/core/entries.ts';
 import { memberCounts, whyNoReplicas, withReplicas } from '#plan/databases/replicas.ts';
-import { replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
 import { replicasOf } from '#model/apps/defaults.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
@@ -89,7 +89,7 @@ export async function writeServer(
       where,
       next: 'To change its version: photoncloud-ctl db upgrade',
     });
-  if (!found) await refuseOtherData(context, server, volume === undefined, replicas);
+  if (!found) await refuseOtherData(context, server, volume === undefined);
   const base = existing
     ? { ...existing, service: { ...existing.service, resources: { ...existing.service.resources, ...resources } } }
     : server;
@@ -132,16 +132,10 @@ async function replicated(context: OpContext, server: Server, replicas: number, 
   return { ...manifestOf(context, withReplicas(server, replicas), where), ...(found && { readAt: modRevisionOf(found), isStored: true }) };
 }
 
-/** Throws if a deleted server had more members, or has its data in another volume: after an upgrade, the first volume has outdated data. */
-async function refuseOtherData(context: OpContext, { service: { name, run } }: Server, isDefault: boolean, replicas = 1): Promise<void> {
+/** Throws if a deleted server has its data in another volume: after an upgrade, the first volume has outdated data. */
+async function refuseOtherData(context: OpContext, { service: { name, run } }: Server, isDefault: boolean): Promise<void> {
   const records = await readRecords(context, 'volume', [name]);
   const own = run?.volumes?.[0]?.source ?? '';
-  const slots = records.flatMap(({ slot, sources }) => (sources.includes(volumeOfSlot(own, Number(slot))) ? Number(slot) : []));
-  if (slots.some((slot) => slot >= replicas))
-    throw new PhotonError('invalid_argument', 'a deleted server of this name had more members; nothing was written', {
-      where: `service/${name}`,
-      next: `Choose another name, or continue with its data: --replicas ${memberCounts.find((count) => count > Math.max(...slots))}`,
-    });
   const { sources = [] } = records.find(({ slot }) => slot === '0') ?? {};
   if (!isDefault || sources.every((source) => source === own)) return;
   throw new PhotonError('invalid_argument', `a deleted service of this name has data in ${sources.join(', ')}; nothing was written`, {
@@ -219,10 +213,11 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
   const allMembers = await Promise.all(servers.map(({ service }) => membersOf(context, service)));
   return servers.map(({ image, service }, at) => {
     const [members, ready] = [allMembers[at], statuses.get(service.name)?.ready ?? 0];
-    const isReady = ready > 0 && (members?.some(({ role }) => role === 'primary') ?? true);
+    const has = (problem: string): boolean => statuses.get(service.name)?.conditions.some(({ type }) => type === problem) ?? false;
+    // The primary may run without its agent.
+    const isReady = ready > 0 && !has('subset_empty');
     const change = changes.find((one) => one.service === service.name);
-    const isSplit = statuses.get(service.name)?.conditions.some(({ type }) => type === 'two_primaries');
-    const isDegraded = members && (ready < replicasOf(service) || isSplit);
+    const isDegraded = members && (ready < replicasOf(service) || has('two_primaries'));
     const usual = service.stopped ? 'stopped' : !isReady ? 'not ready' : isDegraded ? 'degraded' : 'ready';
     const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
     const problem = change && changeFailure(change, context.clock.now())?.message;

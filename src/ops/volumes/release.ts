@@ -1,13 +1,16 @@
 // Releases slots of services from the nodes that have their data.
-// Guarantees: deletes only the records that bind the slots; the files stay on the nodes.
+// Guarantees: deletes only the records that bind the slots; the files stay on the nodes. A service that replicates its data and
+// is not stopped keeps a copy, and that of its primary.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Volume } from '#model/core/generated.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { deleteFound } from '#ops/write/delete.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
-import { type Found, readExisting, readRecords } from '#ops/store/read.ts';
+import { type Found, readExisting, readOne, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { recordIn } from '#plan/core/entries.ts';
+import { subsetOf } from '#plan/core/observed-instance.ts';
 
 /** Many clusters have no volume, so it is no sign of a wrong `--cluster`. */
 const noVolumes = 'No slot in this cluster has data on a node yet';
@@ -24,10 +27,31 @@ export async function releaseVolumes(context: OpContext, { slots }: { slots: rea
   for (const ids of named.values()) {
     const found = await readExisting(context, 'volume', ids, noVolumes);
     const volume = recordIn(found);
-    releases.push([found, volume && (await describeFiles(context, volume, new Set(named.keys())))]);
+    const all = new Set(named.keys());
+    releases.push([found, volume && ((await checkMember(context, volume, all)) ?? (await describeFiles(context, volume, all)))]);
   }
   const records = await Promise.all(releases.map(([found, note]) => deleteFound(context, found, note)));
   return records.map((record) => (record.action === 'deleted' ? { ...record, action: 'released' } : record));
+}
+
+/** Throws if a running service needs the copy of this member. Returns what becomes of the member; undefined if the slot has none. */
+async function checkMember(
+  context: OpContext,
+  { node_id: node, service, slot }: Volume,
+  released: ReadonlySet<string>,
+): Promise<string | undefined> {
+  const record = recordIn(await readOne(context, 'service', [service]));
+  if (!replicatedVolumeOf(record?.run) || record?.stopped || record?.replicas === 0) return undefined;
+  const refusal = (why: string, next: string): PhotonError =>
+    new PhotonError('invalid_argument', `could not release it: ${why}; nothing was released`, { where: `volume/${service}/${slot}`, next });
+  if ((await readRecords(context, 'volume', [service])).every((one) => released.has(`${service}/${one.slot}`)))
+    throw refusal(`${service} would have no copy of its data`, 'Keep one slot. To release all, first set stopped: true');
+  const own = (await readRecords(context, 'instance', [service])).filter((one) => String(one.slot) === slot && one.state === 'ready');
+  const isPrimary = own.some((one) => subsetOf(one) === record?.subsets?.[0]?.name);
+  // During a mass loss, instances keep their last state. An operator of a stack sees no nodes.
+  if (isPrimary && (context.stacks || (await readOne(context, 'liveness', [node]))))
+    throw refusal('its member is the primary', `Let another member take over first: photoncloud-ctl rollout restart ${service} --wait`);
+  return `its member stops, and the next one clones the primary; the previous files stay on ${node}`;
 }
 
 /** Says where the files stay, and where the next instance starts. */

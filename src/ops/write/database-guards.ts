@@ -7,8 +7,10 @@ import { readRecords } from '#ops/store/read.ts';
 import {
   checkRenames,
   deletionRefusal,
+  isServer,
   membersRefusal,
   type Objection,
+  returnRefusal,
   scaleRefusal,
   scalesOut,
   scalesServer,
@@ -20,13 +22,14 @@ function errorOf({ message, next, service }: Objection, verb: 'written' | 'delet
   return new PhotonError('invalid_argument', `${message}; nothing was ${verb}`, { where: `service/${service}`, next });
 }
 
-/** Throws if the change adds instances to a single database server, or removes members of a replicated one. */
+/** Throws if the change adds instances to a single database server, or removes members of a replicated one, even a deleted one. */
 export async function refuseScaledServer(context: OpContext, before: Service | undefined, after: Service): Promise<void> {
   const isSingle = ({ run }: Assignment): boolean => !replicatedVolumeOf(run);
   const hasBegun =
     !!replicatedVolumeOf(before?.run) &&
     !(await readRecords(context, 'assignment')).some((one) => one.service === after.name && isSingle(one));
-  const refusal = membersRefusal(before, after, hasBegun);
+  const left = !before && isServer(after) ? await readRecords(context, 'volume', [after.name]) : [];
+  const refusal = membersRefusal(before, after, hasBegun) ?? returnRefusal(after, left);
   if (refusal) throw errorOf(refusal, 'written');
   if (scalesServer(before, after)) throw errorOf(scaleRefusal(after, await readRecords(context, 'service')), 'written');
 }

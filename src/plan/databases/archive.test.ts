@@ -376,6 +376,19 @@ test('a new server starts only with its data, and a failed replay is one problem
   }
 });
 
+test('one database is restored while a single server waits for the image of its replicas', () => {
+  const cluster = new Cluster();
+  cluster.answers[''] = 'never';
+  const single = cluster.tables.services.get('main')?.record ?? assert.fail();
+  const volumes = (single.run?.volumes ?? []).map((one) => ({ ...one, per_slot: true, replicated: true }));
+  const members = { replicas: 3, placement: { max_per_node: 1 }, subsets: [{ name: 'primary', path: '/primary' }] };
+  cluster.put('service', { ...single, ...members, run: { ...single.run, volumes, build: { script: 'false' } } });
+  cluster.settle();
+  cluster.restore('main', { database: 'app_web' });
+  cluster.wait(1);
+  assert.deepEqual([cluster.change().outcome, cluster.instances('main').length], ['done', 1]);
+});
+
 test('a cancelled restore leaves the server running, and no order', () => {
   for (const more of [{}, { database: 'app_web' }]) {
     const cluster = new Cluster();

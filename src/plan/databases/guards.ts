@@ -1,7 +1,7 @@
 // Finds the changes after which an app would get an empty database, or none. Pure.
 // Guarantees: no refusal prevents a repair, or names a stack that the user cannot read.
-import { dataVolumes, replicatedVolumeOf } from '#model/volumes/mounts.ts';
-import type { Backup, Service } from '#model/core/generated.ts';
+import { dataVolumes, replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
+import type { Backup, Service, Volume } from '#model/core/generated.ts';
 import { commandOf, runsDatabase } from '#plan/volumes/database-detection.ts';
 import { consumersOfDatabase, databasesOn, sqlNameOf } from './records.ts';
 import { type Database, requestedDatabasesOf, shortNameOf } from '#model/databases/requests.ts';
@@ -16,7 +16,7 @@ export interface Objection {
 }
 
 /** Checks whether a service is a database server. A job is none, although the job of a `run` inherits the marker. */
-const isServer = ({ kind, metadata }: Service): boolean => kind !== 'job' && metadata?.[marker] === 'server';
+export const isServer = ({ kind, metadata }: Service): boolean => kind !== 'job' && metadata?.[marker] === 'server';
 
 /** Returns how many instances a service can have. Ignores `stopped`, because a start is not checked again. */
 const mostInstances = (service: Service | undefined): number => (service?.mode === 'global' ? Infinity : (service?.replicas ?? 1));
@@ -43,6 +43,21 @@ export function membersRefusal(before: Service | undefined, after: Service, hasB
     service: after.name,
     message: `could not change the database server: it has ${memberCounts.join(' or ')} members, and none can be removed`,
     next: 'To stop it, set stopped: true. To get a single server, create another one, and load a dump into it',
+  };
+}
+
+/** Returns the refusal of a new server that lacks members of a deleted one: they may have the newest data. `left`: its volume records. */
+export function returnRefusal(server: Service, left: readonly Volume[]): Objection | undefined {
+  const own = dataVolumes(server.run).map(({ source }) => source);
+  const slots = left.flatMap(({ slot, sources }) =>
+    own.some((one) => sources.includes(volumeOfSlot(one, Number(slot)))) ? Number(slot) : [],
+  );
+  const last = Math.max(0, ...slots);
+  if (last === 0 || last < mostInstances(server)) return undefined;
+  return {
+    service: server.name,
+    message: 'could not create the database server: a deleted server of this name had more members',
+    next: `Choose another name, or continue with its data: photoncloud-ctl db create, with --replicas ${memberCounts.find((count) => count > last)}`,
   };
 }
 

@@ -83,7 +83,8 @@ function setPasswords(context: PlanContext, { change, entry, restore }: Restorin
 function primarySlotOf({ snapshot }: PlanContext, { service }: Server): string | undefined {
   if (!replicatedVolumeOf(service.run)) return '0';
   const members = [...(snapshot.tables.instances.get(service.name)?.values() ?? [])].map(({ record }) => record);
-  const primary = members.find((one) => subsetOf(one) === 'primary');
+  // A single server has no extra ports, and runs until its successor has an image.
+  const primary = members.find((one) => subsetOf(one) === 'primary' || !one.extra_ports);
   return primary && String(primary.slot ?? 0);
 }
 

@@ -6,6 +6,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Move, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { isReplicated } from '#plan/volumes/replicated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -149,7 +150,8 @@ function whyNotStopped({ context, move, others }: Step, group: Group): string | 
   const { tables } = context.snapshot;
   for (const name of new Set(group.slots.map(({ service }) => service))) {
     const service = tables.services.get(name)?.record;
-    if (!service) continue;
+    // A single server has no other instance to wait for, and the build for its replicas may never succeed.
+    if (!service || (replicatedVolumeOf(service.run) && !isReplicated(tables, name))) continue;
     const { max_unavailable: most, min_ready_s: readyS } = updateSettingsOf(service);
     const running = servicePartsOf(context, name, 1000 * readyS).instances.filter(({ isEnding }) => !isEnding);
     const own = group.slots.filter((one) => one.service === name).map(({ slot }) => slot);

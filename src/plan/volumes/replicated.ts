@@ -8,9 +8,10 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { type CoreContext, remove } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-/** Checks whether the instances of a service replicate its data. */
-export function isReplicated({ services }: Pick<ClusterTables, 'services'>, service: string): boolean {
-  return replicatedVolumeOf(services.get(service)?.record.run) !== undefined;
+/** Checks whether the instances of a service replicate its data. A single server runs until its successor has an image. */
+export function isReplicated({ assignments, services }: ClusterTables, service: string): boolean {
+  const records = [services.get(service), ...(assignments.get(service)?.values() ?? [])];
+  return records.every((entry) => replicatedVolumeOf(entry?.record.run) !== undefined);
 }
 
 /** Returns the records of the slots that have a copy of a service's replicated volume. */

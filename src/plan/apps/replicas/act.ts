@@ -10,7 +10,7 @@ import { holdOn } from '#plan/volumes/holds.ts';
 import { type ManagedService, rebalanceOf, requestFor } from './managed-service.ts';
 import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';
 import { hasRoom, keepPlace, mayMove, type Pass, sharesData, start, waitsForData, waitsForDependency, waitsForNode } from './start.ts';
-import { isMember, turnToStop } from './members.ts';
+import { isMember, turnToStop, whyMemberEnds } from './members.ts';
 
 const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
   surplus: (pass, { occupants }) => {
@@ -137,6 +137,6 @@ function stop(pass: Pass, view: InstanceView, reason: string): void {
   if (turn === 'now' || (!turn && (view.failedWithNode || spendStop(budget, view)))) {
     pass.hasStoppedMember ||= isMember(view) && !view.failedWithNode;
     endInstance(managed.context, view, reason, drainSecondsOf(managed.service));
-  } else if (isMember(view) && view.node.intent === 'draining')
+  } else if (isMember(view) && (view.node.intent === 'draining' || whyMemberEnds(managed, view) !== undefined))
     blocked.push({ slot: view.record.slot ?? 0, ...explain('member_needed', { instance: view.id }) });
 }

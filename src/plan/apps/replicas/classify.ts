@@ -23,7 +23,7 @@ import { architecturesOf, isBound, type ManagedService, rebalanceOf } from './ma
 import { evictionOf } from './eviction.ts';
 import { bindingOf } from './last-nodes.ts';
 import { sendersOf } from '#plan/images/sources.ts';
-import { isMember, isSeed, whyMemberAbsent } from './members.ts';
+import { isMember, whyMemberAbsent, whyMemberEnds } from './members.ts';
 
 /**
  * current: as desired, or left alone in doubt. outdated: an instance of another revision replaces it. misplaced: an instance on another
@@ -51,7 +51,7 @@ export function classifyInstance(managed: ManagedService, view: InstanceView): C
   if (view.heldUntilMs !== undefined) return waitsForNode(managed, view, view.heldUntilMs);
   if (health === 'lost') return waitsUntilFailed(managed, view);
   if (isInDoubt(view.node) || !node) return current;
-  const outdated = whyOutdated(managed, view, node.record);
+  const outdated = whyOutdated(managed, view, node.record) ?? whyMemberEnds(managed, view);
   if (outdated !== undefined) return { state: 'outdated', cause: outdated };
   return classifyPlace(managed, view, node.record);
 }
@@ -91,7 +91,6 @@ function whyOutdated(managed: ManagedService, view: InstanceView, node: Node): s
   const { assignment, mayServe, record, restored } = view;
   if (restored) return 'its record was deleted by hand';
   if (decision.isOutdated(record.revision, mayServe)) return `the service should run revision ${decision.target.revision}`;
-  if (isMember(view) && !assignment?.record.is_seed && isSeed(managed, record.slot ?? -1)) return 'no other slot has a copy of its data';
   if (assignment?.record.run?.secrets && assignment.record.stack !== service.stack) return 'it has the secrets of another stack';
   if (assignment) return fitsNode(assignment.record, record, service, node) ? undefined : 'mesh_mode or an address of its node changed';
   return specFor(managed, record.revision) ? undefined : 'its assignment and the record of its revision are missing';

@@ -5,6 +5,8 @@ import { timestamp } from '#model/core/time.ts';
 import { reasonFieldsOf } from '#model/explain/reasons.ts';
 import { lossWrites } from '#plan/install/recovery/total-loss.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
+import { seededRandom } from '#platform/testing/seeded-random.ts';
+import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 
 const volume = { source: 'data', target: '/data', per_slot: true, replicated: true };
 const serverOf = (image = 'app:2', source = 'data'): Service => ({
@@ -20,6 +22,10 @@ class Members extends RestoringCluster {
   elects = true;
   readonly events: string[] = [];
   fewestReady = Infinity;
+  /** The slots whose members have started as the seed. */
+  readonly seeded: unknown[] = [];
+  /** Sees each action before it is applied. */
+  check: (action: ClusterAction) => void = () => undefined;
 
   constructor(nodes: number) {
     super([withData('db')], nodes);
@@ -28,6 +34,31 @@ class Members extends RestoringCluster {
     this.events.length = 0;
     this.fewestReady = Infinity;
   }
+
+  override apply(action: ClusterAction): boolean {
+    this.check?.(action);
+    for (const { record } of action.kind === 'instance_create' ? action.writes : [])
+      if (record && 'is_seed' in record) this.seeded.push(record.slot);
+    return super.apply(action);
+  }
+
+  release(...slots: number[]): void {
+    for (const slot of slots) this.delete(this.key('volume', 'db', String(slot)));
+  }
+
+  /** Makes the present members of these slots unhealthy for good. */
+  damage(...slots: number[]): void {
+    const [before, ids] = [
+      this.becomesReady,
+      this.instances('db')
+        .filter(({ slot = 0 }) => slots.includes(slot))
+        .map(({ instance_id: id }) => id),
+    ];
+    this.becomesReady = (one) => !ids.includes(one.instance_id) && before(one);
+    for (const slot of slots) this.change(slot, { state: 'unhealthy', started: true });
+  }
+
+  copies = (): string[] => [...(this.tables.volumes.get('db')?.keys() ?? [])].sort();
 
   override runAgents(): void {
     const before = this.instances('db');
@@ -58,7 +89,7 @@ class Members extends RestoringCluster {
 
 test('slot 0 of a single server is the seed, and the others start only once it is the primary', () => {
   const cluster = new Members(3);
-  assert.deepEqual([cluster.nodeOf(0), cluster.seeds(), cluster.status('db')?.ready], ['n0', [0], 3]);
+  assert.deepEqual([cluster.nodeOf(0), cluster.seeded, cluster.status('db')?.ready], ['n0', [0], 3]);
   cluster.elects = false;
   cluster.put('service', serverOf('app:3', 'upgraded'));
   cluster.settle();
@@ -127,7 +158,13 @@ test('a lost member is rebuilt only while another one is the primary, and does n
   cluster.elects = false;
   cluster.die('n0');
   cluster.wait(600);
+  // The standbys follow a primary whose agent alone is stopped.
+  assert.deepEqual([cluster.homeOf(), cluster.reasons()], ['n0', ['member_absent']]);
+  cluster.becomesReady = () => false;
+  for (const slot of [1, 2]) cluster.change(slot, { state: 'unhealthy' });
+  cluster.settle();
   assert.deepEqual([cluster.homeOf(), cluster.reasons()], ['n0', ['member_lost']]);
+  cluster.becomesReady = () => true;
   cluster.elects = true;
   cluster.settle();
   cluster.live('n0');
@@ -199,6 +236,142 @@ test('once the lost slots are released, the last member becomes the seed, and re
   assert.equal(cluster.status('db')?.ready, 3);
 });
 
+test('a released standby stops, and clones the primary once its node has set its copy aside', () => {
+  const cluster = new Members(4);
+  const node = cluster.nodeOf(1);
+  cluster.intend(node, 'active', { volumes: ['data.slot-1'] });
+  cluster.damage(1);
+  cluster.release(1);
+  cluster.ends = () => undefined;
+  cluster.settle();
+  assert.deepEqual([cluster.events, cluster.nodeOf(1), cluster.orders().map(({ node_id: id }) => id)], [['stop 1'], '', [node]]);
+  cluster.ends = () => 'done';
+  cluster.settle();
+  assert.deepEqual([cluster.nodeOf(1), cluster.copies(), cluster.status('db')?.ready], [node, ['0', '1', '2'], 3]);
+});
+
+test('two damaged standbys are replaced one after the other, as each may have a vote', () => {
+  const cluster = new Members(3);
+  for (const slot of [1, 2]) cluster.intend(cluster.nodeOf(slot), 'active', { volumes: [`data.slot-${slot}`] });
+  cluster.damage(1, 2);
+  cluster.release(1, 2);
+  cluster.ends = () => undefined;
+  cluster.wait(60);
+  assert.deepEqual(cluster.events, ['stop 1']);
+  cluster.ends = () => 'done';
+  cluster.settle();
+  assert.deepEqual([cluster.events, cluster.seeded, cluster.status('db')?.ready], [['stop 1', 'stop 2'], [0], 3]);
+});
+
+test('a bad revision reaches one member, whatever update.max_unavailable allows', () => {
+  const cluster = new Members(3);
+  cluster.becomesReady = () => false;
+  cluster.put('service', { ...serverOf('app:3'), update: { max_unavailable: 2 } });
+  cluster.settle();
+  cluster.change(1, { state: 'unhealthy' });
+  cluster.settle();
+  assert.deepEqual(cluster.events, ['stop 1']);
+});
+
+test('if released members return with a primary, it keeps its copy, and no seed replaces its writes', () => {
+  const cluster = new Members(3);
+  const server = { ...serverOf(), disconnect: { replace_after_s: 300 } };
+  cluster.put('service', server);
+  const lost = [cluster.nodeOf(0), cluster.nodeOf(1)];
+  cluster.elects = false;
+  for (const id of lost) cluster.die(id);
+  cluster.wait(120);
+  cluster.release(0, 1);
+  cluster.settle();
+  for (const id of lost) cluster.live(id);
+  cluster.settle();
+  assert.deepEqual([cluster.events, cluster.copies(), cluster.status('db')?.ready], [['stop 1'], ['0', '1', '2'], 3]);
+});
+
+test('a released standby stays while the primary needs it, and is the first if all stop', () => {
+  const cluster = new Members(3);
+  cluster.damage(1);
+  cluster.release(2);
+  cluster.settle();
+  assert.deepEqual([cluster.events, cluster.reasons()], [[], ['member_needed']]);
+  cluster.put('service', { ...serverOf(), stopped: true });
+  cluster.settle();
+  assert.deepEqual(cluster.events, ['stop 2', 'stop 1', 'stop 0']);
+});
+
+test('without a primary, released members on living nodes stop, and the kept one starts again as the seed, even if it was the first', () => {
+  for (const kept of [0, 2]) {
+    const cluster = new Members(3);
+    cluster.damage(0, 1, 2);
+    cluster.release(1, 2 - kept);
+    cluster.settle();
+    assert.deepEqual([cluster.seeded, cluster.copies(), cluster.status('db')?.ready], [[0, kept], ['0', '1', '2'], 3]);
+  }
+});
+
+test('a drain moves a single server while the image for its replicas is not built', () => {
+  const cluster = new RestoringCluster([withData('db')]);
+  cluster.ends = ({ task }) => (task === 'build' ? undefined : 'done');
+  cluster.put('service', { ...serverOf(), run: { ...serverOf().run, build: { script: 'false' } } });
+  cluster.settle();
+  cluster.put('node', { ...(cluster.node('n0') ?? assert.fail()), intent: 'draining' });
+  cluster.wait(60);
+  assert.notEqual(cluster.homeOf(), 'n0');
+  assert.deepEqual([cluster.placesOf(), cluster.assignments('db')[0]?.run?.image], [[cluster.homeOf()], 'app:1']);
+});
+
+/** Returns the members that run on living nodes, and are not ending. */
+const runningOf = (cluster: Members): ServiceInstance[] =>
+  cluster.instances('db').filter(({ desired, node_id: id }) => desired === 'running' && cluster.tables.liveness.has(id));
+
+function checkLaws(cluster: Members, { key, kind, reason, writes }: ClusterAction): void {
+  const ready = runningOf(cluster).filter(({ state }) => state === 'ready');
+  const ending = kind === 'instance_drain' && ready.find(({ instance_id: id }) => key.endsWith(id));
+  if (ending && !reason.startsWith('no other slot')) assert.equal(ready.length, 3, `a ready member stops: ${reason}`);
+  if (kind === 'member_rebuild')
+    assert.ok(
+      ready.some(({ subset }) => subset),
+      `without a primary: ${reason}`,
+    );
+  for (const { record } of kind === 'instance_create' ? writes : []) {
+    if (!record || !('is_seed' in record)) continue;
+    const running = cluster.instances('db').filter(({ node_id: id, state }) => state !== 'gone' && cluster.tables.liveness.has(id));
+    assert.deepEqual([cluster.copies(), running], [[String(record.slot)], []]);
+  }
+}
+
+test('the guarantees hold under random faults, releases and updates, and the server recovers', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const [cluster, random] = [new Members(3 + (seed % 2)), seededRandom(seed)];
+    const pick = <T>(all: readonly T[]): T | undefined => all[Math.floor(random.next() * all.length)];
+    const nodes = [...cluster.tables.nodes.keys()];
+    const faults: ((node: string, step: number) => unknown)[] = [
+      (node) => (cluster.tables.liveness.has(node) ? cluster.die(node) : cluster.live(node)),
+      (node) => cluster.intend(node, cluster.node(node)?.intent === 'draining' ? 'active' : 'draining'),
+      () => cluster.copies().length > 1 && cluster.release(Number(pick(cluster.copies()))),
+      (node) => cluster.damage(...runningOf(cluster).flatMap(({ node_id: id, slot = 0 }) => (id === node ? slot : []))),
+      (_, step) =>
+        cluster.put('service', { ...serverOf(`app:${step}`), update: { max_unavailable: 2 }, disconnect: { replace_after_s: 300 } }),
+    ];
+    cluster.check = (action) => checkLaws(cluster, action);
+    for (const { record } of cluster.tables.volumes.get('db')?.values() ?? [])
+      cluster.intend(record.node_id, 'active', { volumes: record.sources });
+    for (let step = 0; step < 12; step++) {
+      pick(faults)?.(pick(nodes) ?? '', step);
+      cluster.wait(pick([0, 60, 600]) ?? 0);
+      for (const { slot } of runningOf(cluster).filter((one) => !cluster.copies().includes(String(one.slot))))
+        assert.ok(
+          cluster.status('db')?.blocked.some((one) => one.slot === slot && one.reason === 'member_needed'),
+          `seed ${seed}`,
+        );
+    }
+    cluster.becomesReady = () => true;
+    for (const id of nodes) cluster.live(id);
+    for (const id of nodes) cluster.intend(id, 'active');
+    assert.deepEqual([seed, cluster.status('db')?.ready, cluster.copies()], [seed, 3, ['0', '1', '2']]);
+  }
+});
+
 test('only slot 0 is backed up; its restore stops all members, and makes it the seed', () => {
   const cluster = new Members(3);
   cluster.put('service', serverOf('app:3'));
@@ -211,7 +384,7 @@ test('only slot 0 is backed up; its restore stops all members, and makes it the 
   assert.deepEqual(cluster.placesOf(), []);
   cluster.asleep.clear();
   cluster.settle();
-  assert.deepEqual([cluster.fewestReady, cluster.seeds(), cluster.status('db')?.ready], [0, [0], 3]);
+  assert.deepEqual([cluster.fewestReady, cluster.seeded, cluster.status('db')?.ready], [0, [0, 0], 3]);
   assert.ok([1, 2].every((slot) => (cluster.tables.volumes.get('db')?.get(String(slot))?.record.created_at ?? '') > restoredAt));
 });
 

@@ -1,6 +1,7 @@
 // The members of a service with a replicated volume: which one may start empty, in which order they stop, and when one is rebuilt (ADR 33).
-// Guarantees: only the seed starts without a copy while no primary is ready. A slot abandons its copy only while another one is the ready
-// primary, and one slot at a time. Members with different volumes never run together.
+// Guarantees: only the seed starts without a copy while no primary is ready, and no other slot then has a copy or a member. A slot abandons
+// its copy only while another one is the ready primary, and one slot at a time. A record names the copy of the ready primary; any other
+// member without a record ends. A ready member stops only while all others are ready. Members with different volumes never run together.
 import type { Volume } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -9,10 +10,13 @@ import { statusOfStep } from '#model/volumes/orders.ts';
 import { exists, type InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { deletionOf } from '#plan/apps/services/ending.ts';
 import { agentAbsentGuard, planAction, replace } from '#plan/core/cluster/context.ts';
+import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
 import { heldUntilMs } from '#plan/nodes/disconnect.ts';
 import { missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { concerns } from '#plan/volumes/move-record.ts';
+import { volumeWrites } from '#plan/volumes/placement.ts';
 import { abandonWrites, asideOrderOf, asideWrites, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 import type { ManagedService } from './managed-service.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
@@ -32,10 +36,33 @@ function isForeign(managed: ManagedService, { assignment }: InstanceView): boole
 
 const isPrimary = (view: InstanceView): boolean => isMember(view) && subsetOf(view.record) === view.assignment?.record.subsets?.[0]?.name;
 
+/** Returns the members that are known to be the primary, or to follow one. */
+const readyOf = (managed: ManagedService): InstanceView[] =>
+  managed.running.filter((view) => view.ready && view.node.health === 'alive' && !isForeign(managed, view));
+
+/** Checks whether a member runs on a copy that no record names. An unreadable record may name it. */
+function isReleased({ context, service }: ManagedService, view: InstanceView): boolean {
+  const [{ invalid, volumes }, slot] = [context.snapshot.tables, String(view.record.slot)];
+  const isRecorded = volumes.get(service.name)?.get(slot)?.record.node_id === view.node.id;
+  return isMember(view) && !isRecorded && !invalid.has(context.key('volume', service.name, slot));
+}
+
+/** Checks whether a node has the order to set the copy of a slot aside. */
+function isSetAside(managed: ManagedService, slot: number | undefined, node: string): boolean {
+  const copy = { service: managed.service.name, node, source: volumeOfSlot(sourceOf(managed) ?? '', slot) };
+  return asideOrderOf(managed.context.snapshot.tables, copy) !== undefined;
+}
+
+/** Returns why a member can't continue, whatever its revision. */
+export function whyMemberEnds(managed: ManagedService, view: InstanceView): string | undefined {
+  if (isReleased(managed, view)) return 'its slot is released';
+  const mustSeed = isMember(view) && !view.assignment?.record.is_seed && isSeed(managed, view.record.slot ?? -1);
+  return mustSeed ? 'no other slot has a copy of its data' : undefined;
+}
+
 /** Checks whether an empty member in this slot would find a primary to clone. */
 function hasPrimary(managed: ManagedService, slot: number | undefined): boolean {
-  const isLive = (view: InstanceView): boolean => view.ready && view.node.health === 'alive' && !isForeign(managed, view);
-  return managed.running.some((view) => view.record.slot !== slot && isLive(view) && isPrimary(view));
+  return readyOf(managed).some((view) => view.record.slot !== slot && isPrimary(view) && whyMemberEnds(managed, view) === undefined);
 }
 
 /** Checks whether a slot begins the data: it has the only copy, or is slot 0 while none has one. An unreadable record may be a copy. */
@@ -68,7 +95,8 @@ export function memberWait(managed: ManagedService, slot: number): Explained | u
 export function whyMemberAbsent(managed: ManagedService, slot: number, id: string): Explained | undefined {
   const node = managed.context.nodes.get(id);
   if (sourceOf(managed) === undefined || (node.health !== 'failed' && node.intent !== 'draining')) return undefined;
-  if (hasPrimary(managed, slot)) return explain('member_absent', { node: id, problem: whyNotPlaceable(node) });
+  // The primary may run without its agent.
+  if (readyOf(managed).length > 0) return explain('member_absent', { node: id, problem: whyNotPlaceable(node) });
   return node.health === 'failed' ? explain('member_lost', { node: id, volume: `${managed.service.name}/${slot}` }) : undefined;
 }
 
@@ -97,21 +125,52 @@ export function oldCopyWait(managed: ManagedService, slot: number, node: string)
 
 /**
  * Decides whether a member stops `now`, `later`, or within the budget. Standbys stop before the primary, so that it switches over once. If
- * all stop, slot 0 is the last: it then has every write, for an upgrade or a backup.
+ * all stop, released ones are the first, and slot 0 is the last: it then has every write, for an upgrade or a backup.
  */
 export function turnToStop(managed: ManagedService, view: InstanceView, hasStoppedOne: boolean): 'now' | 'later' | undefined {
-  const { decision, parts, replicas } = managed;
+  const { context, decision, parts, replicas, service } = managed;
   if (view.failedWithNode || (!isMember(view) && sourceOf(managed) === undefined)) return undefined;
-  const others = parts.instances.filter((one) => one !== view && exists(one) && one.node.health === 'alive');
-  const rankOf = (one: InstanceView): number => (replicas === 0 && one.record.slot === 0 ? 2 : Number(isPrimary(one)));
-  const earlier = others.filter((one) => rankOf(one) < rankOf(view));
+  const others = parts.instances.filter((one) => one !== view && !one.stranded && one.node.health === 'alive');
+  const rankOf = (one: InstanceView): number =>
+    isReleased(managed, one) ? Number(isPrimary(one)) - 2 : replicas === 0 && one.record.slot === 0 ? 2 : Number(isPrimary(one));
+  const earlier = others.filter((one) => exists(one) && rankOf(one) < rankOf(view));
   if (replicas === 0) return earlier.length > 0 ? 'later' : 'now';
-  const isOutdated = ({ mayServe, record }: InstanceView): boolean => decision.isOutdated(record.revision, mayServe);
+  const ready = readyOf(managed);
+  // It would delay the seed, or serve data that a restore has replaced.
+  if (isReleased(managed, view) && (ready.length === 0 || isSetAside(managed, view.record.slot, view.node.id))) return 'now';
+  const isOutdated = (one: InstanceView): boolean => isReleased(managed, one) || decision.isOutdated(one.record.revision, one.mayServe);
   if (isForeign(managed, view) || (view.node.intent !== 'draining' && isSeed(managed, view.record.slot ?? -1))) return 'now';
-  if (view.ready && isOutdated(view) && earlier.some(isOutdated)) return 'later';
-  // A member that is not ready still has a vote.
-  const isBusy = hasStoppedOne || others.some((one) => one.isEnding || (one.record.state === 'starting' && !isOutdated(one)));
-  return isBusy && (view.ready || view.record.started) ? 'later' : undefined;
+  if (view.ready && (ready.length < replicas || (isOutdated(view) && earlier.some(isOutdated)))) return 'later';
+  // A member that is not ready may still have a vote. So it waits from the stop of another one until the successor has started.
+  const isReplaced = (one: InstanceView): boolean => one.isEnding || (one.record.state === 'starting' && !isOutdated(one));
+  const awaitsAside = ({ health, id }: NodeView): boolean =>
+    health === 'alive' && Array.from({ length: replicas }).some((_, slot) => isSetAside(managed, slot, id));
+  const isBusy =
+    hasStoppedOne || others.some(isReplaced) || hasHeldInstance(context, service.name) || context.nodes.known.some(awaitsAside);
+  return isBusy && (ready.length > 0 || view.record.started) ? 'later' : undefined;
+}
+
+/** Updates the records of the member that has the current data. Returns whether it does. */
+export function recordPrimary(managed: ManagedService): boolean {
+  const { context } = managed;
+  for (const view of managed.running) {
+    const { assignment, node, record } = view;
+    if (!assignment || !isMember(view)) continue;
+    const { is_seed: wasSeed, ...plain } = assignment.record;
+    // If it is alone again later, only a new instance begins the data again.
+    if (wasSeed && copiesOf(managed).some((copy) => Number(copy.record.slot) !== record.slot)) {
+      planAction(context, 'assignment_write', assignment.key, 'it is no longer the only member', [replace(assignment, plain)]);
+      return true;
+    }
+    // Its machine has returned after the release. A seed would lack the writes that it accepts now.
+    const isCurrent = readyOf(managed).includes(view) && isPrimary(view) && !hasPrimary(managed, record.slot);
+    if (isCurrent && managed.replicas > 0 && isReleased(managed, view) && !isSetAside(managed, record.slot, node.id)) {
+      const reason = `${view.id} is the primary, so its slot is not released`;
+      planAction(context, 'assignment_write', assignment.key, reason, volumeWrites(context, plain));
+      return true;
+    }
+  }
+  return false;
 }
 
 /** Lets a slot abandon a copy that is missing, or whose node is gone or drained. Returns whether one does. */

@@ -18,7 +18,7 @@ import { type BackUpBeforeUpdate, type ManagedService, observeService } from './
 import { classifySlots } from './slots.ts';
 import { hasRoom, type Pass, reportDrain } from './start.ts';
 import { keepUpToDate } from '#plan/apps/services/sync-assignments.ts';
-import { rebuildMember } from './members.ts';
+import { rebuildMember, recordPrimary } from './members.ts';
 
 /** Adds the actions for one service to the plan, and returns its status. */
 export function planManaged(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ServiceReport {
@@ -28,7 +28,7 @@ export function planManaged(context: PlanContext, entry: Entry<Service>, backUp:
   // A login or a build may take days, in which the previous revision needs its instances.
   if (!image && (!imageWait || decision.target.revision === decision.revision)) return serviceReportOf(managed, []);
   // The next plan does the rest, so that no two actions write the same instance.
-  if (rebuildMember(managed, (slot) => hasRoom(managed, slot))) return serviceReportOf(managed, []);
+  if (recordPrimary(managed) || rebuildMember(managed, (slot) => hasRoom(managed, slot))) return serviceReportOf(managed, []);
   const orphans = Map.groupBy(managed.parts.orphans, (orphan) => decideOrphan(context, orphan));
 
   const staying = [...(orphans.get('restore') ?? []), ...(orphans.get('stay') ?? [])];

@@ -1,8 +1,11 @@
 // The longest gap for writes after a power cut of the primary, beside Patroni that is set up by hand with the same settings.
 // One machine has both primaries, so each cut measures both under the same load. Only our writes also pass a route and an app.
+// Afterwards: how far the archive of that server falls behind.
 import { inNet } from '#e2e/harness/net.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { longestGapS, openShop, operatorOn } from '#e2e/machines/availability.ts';
+import { startS3 } from '#e2e/harness/servers/s3.ts';
+import { archiveLagS, s3Input } from '#e2e/machines/archives.ts';
 import { containerOf } from '#e2e/machines/databases.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { patroniSettings } from '#plan/databases/member-script.ts';
@@ -32,6 +35,25 @@ async function setUpByHand(machine: Machine, all: readonly Machine[], primary: M
     --initial-cluster ${all.map((one) => `${one.name}=http://${one.ip}:3380`).join()}`;
   await machine.must(`docker run --detach --name by-hand --init --network host --user postgres --env PATRONI_CONFIGURATION='${JSON.stringify(config)}' \
     $(docker inspect --format '{{.Image}}' ${containerOf('main')}) sh -c '${etcd} & exec patroni'`);
+}
+
+async function archiveLag(machine: Machine, address: string): Promise<Figure> {
+  const s3 = await startS3(address);
+  try {
+    await machine.must(`photoncloud-ctl backup target add far ${s3.location}`, { input: s3Input });
+    const value = await archiveLagS(machine);
+    return {
+      name: 'longest lag of the archive',
+      value,
+      unit: 's',
+      peer: 'limit',
+      peerValue: 60,
+      compared: 'value',
+      target: { at_most: 60 },
+    };
+  } finally {
+    await s3.stop();
+  }
 }
 
 export async function databaseFailover(): Promise<Figure[]> {
@@ -70,6 +92,7 @@ export async function databaseFailover(): Promise<Figure[]> {
     const target = { at_most: Math.round(peerValue) + 5 };
     return [
       { name: 'longest gap for writes after a power cut', value, unit: 's', peer: 'Patroni by hand', peerValue, compared: 'value', target },
+      await archiveLag(first, net.gateway),
     ];
   } finally {
     await shop.stop();

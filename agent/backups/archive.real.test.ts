@@ -204,16 +204,18 @@ test('a dropped slot is created again, and is a gap only if WAL is lost; a spool
   await server.stop();
 });
 
-test("the limit for replication slots applies neither to a user's slot nor instead of a user's limit", async () => {
+test("beside a user's slot or limit, the server keeps a limited amount of WAL without a slot, and the archive continues", async () => {
   const server = await archived();
-  const limitAfter = async (change: string): Promise<string> => {
-    await server.sql(`${change}; SELECT pg_reload_conf()`);
+  const stateAfter = async (change: string): Promise<string> => {
+    await server.sql(`${change}; SELECT pg_reload_conf(); ${nextSegment.repeat(2)}`);
     await server.fetch();
-    return server.sql('SHOW max_slot_wal_keep_size');
+    return server.sql(`SELECT current_setting('max_slot_wal_keep_size'), current_setting('wal_keep_size'), count(*)
+      FROM pg_replication_slots WHERE slot_name = '${archiveSlot}'`);
   };
-  assert.equal(await limitAfter("SELECT pg_create_physical_replication_slot('own')"), '-1');
-  assert.match(await limitAfter("SELECT pg_drop_replication_slot('own')"), /^\d+MB$/);
-  assert.equal(await limitAfter("ALTER SYSTEM SET max_slot_wal_keep_size = '1TB'"), '1TB');
+  assert.match(await stateAfter("SELECT pg_create_physical_replication_slot('own')"), /^-1\|\d+MB\|0$/);
+  assert.match(await stateAfter("SELECT pg_drop_replication_slot('own')"), /^\d+MB\|0\|1$/);
+  assert.match(await stateAfter("ALTER SYSTEM SET max_slot_wal_keep_size = '1TB'"), /^1TB\|\d+MB\|0$/);
+  assert.equal(await stateAfter("ALTER SYSTEM SET wal_keep_size = '100MB'"), '1TB|100MB|0');
   await server.stop();
 });
 
@@ -222,9 +224,12 @@ test('on a small disk, neither the slot nor the spool of a stalled archive stops
   await must(tryDocker(['volume', 'create', '--opt=type=tmpfs', '--opt=device=tmpfs', '--opt=o=size=400m', server.name]));
   await server.start('--network=none');
   await server.sql('ALTER SYSTEM SET max_wal_size = 32; ALTER SYSTEM SET min_wal_size = 32; SELECT pg_reload_conf(); CREATE TABLE rows ()');
-  await server.saveBase();
-  await server.sql(nextSegment.repeat(28));
-  assert.match(await must(server.tryFetch()), /^gap the server has deleted WAL/);
+  for (const change of ['create_physical', 'drop']) {
+    await server.sql(`SELECT pg_${change}_replication_slot('own')`);
+    await server.saveBase();
+    await server.sql(nextSegment.repeat(28));
+    assert.match(await must(server.tryFetch()), /^gap the server has deleted WAL/);
+  }
   await server.saveBase();
   const printed: string[] = [];
   while (!printed.at(-1)?.startsWith('gap')) {
@@ -247,7 +252,7 @@ test("a standby's archive continues through its promotion, and the replaced prim
   await must(shell(['--network=members', '--user=postgres', `--volume=${standby.name}:${data}`], clone));
   await standby.start('--network=members');
   await primary.inside(`cd $PGDATA; mv postgresql.conf postgresql.base.conf
-    printf '%s\\n' "include 'postgresql.base.conf'" "synchronous_standby_names = '*'" >postgresql.conf; pg_ctl reload`);
+    printf '%s\\n' "include 'postgresql.base.conf'" "synchronous_standby_names = '*'" "work_mem = '7MB'" >postgresql.conf; pg_ctl reload`);
   await Promise.all([primary.saveBase(), standby.saveBase()]);
   await primary.sql('INSERT INTO rows DEFAULT VALUES');
   const beforeFailover = await primary.fetch();
@@ -258,8 +263,8 @@ test("a standby's archive continues through its promotion, and the replaced prim
   await standby.fetch();
   assert.deepEqual([await standby.query(beforeFailover, rows), await standby.query(beforeDrop, rows)], ['1', '2']);
   assert.partialDeepStrictEqual(await primary.tryFetch(), { code: 1, stdout: '' });
-  // A single server does not wait for the standby of its base backup.
-  assert.equal(await primary.query(beforeFailover, `INSERT INTO rows DEFAULT VALUES; ${rows}`), '2');
+  // A single server has the parameters of its base backup, and does not wait for a standby.
+  assert.equal(await primary.query(beforeFailover, `INSERT INTO rows DEFAULT VALUES; ${rows}; SHOW work_mem`), '2\n7MB');
   await primary.stop();
   await standby.sql('CHECKPOINT');
   const rewind = `rm $PGDATA/postmaster.pid; pg_rewind -D $PGDATA --source-server='host=${standby.name} password=secret'; ls $PGDATA/pg_wal`;

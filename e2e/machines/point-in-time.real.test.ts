@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { type RunningS3, s3Keys, startS3 } from '#e2e/harness/servers/s3.ts';
+import { type RunningS3, startS3 } from '#e2e/harness/servers/s3.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
+import { archivedOn, s3Input } from './archives.ts';
 import { clusterBackupAfter } from './backups.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { appOf, containerOf, postgres, psql, small, wait } from './databases.ts';
@@ -18,7 +18,6 @@ let machine: Machine;
 let recoveryKey: string;
 let beforeDrop: string;
 
-const keys = `${s3Keys.access_key_id}\n${s3Keys.secret_access_key}\n`;
 const ctl = (line: string, input = ''): Promise<string> => machine.must(`photoncloud-ctl --timeout 5m ${line} 2>&1`, { input });
 const asApp = async (app: string, sql: string): Promise<string> =>
   (await machine.must(`docker exec ${containerOf(app)} sh -ec ${quote(psql(sql))}`)).trim();
@@ -26,19 +25,7 @@ const shell = async (server: string, database: string, sql: string): Promise<str
   (await ctl(`db shell ${server} -- -d ${database} -Atc ${quote(sql)}`)).trim();
 const count = 'SELECT count(*) FROM rows';
 
-async function listed(): Promise<ListedServer> {
-  const servers = JSON.parse(await machine.must('sleep 2; photoncloud-ctl db list --output=json')) as ListedServer[];
-  return servers.find(({ server }) => server === 'main') ?? assert.fail();
-}
-
-/** Returns the server once its archive has the present time. */
-function archived(now = new Date().toISOString()): Promise<ListedServer> {
-  return waitFor('the archive', async () => {
-    const server = await listed();
-    assert.ok((server.windows.at(-1)?.until ?? '') >= now, JSON.stringify(server));
-    return server;
-  });
-}
+const archived = (): Promise<ListedServer> => archivedOn(machine);
 
 before(async () => {
   cluster = await installCluster({ name: 'point-in-time', machines: [{}, { name: 'spare', joins: false }] });
@@ -54,7 +41,7 @@ after(() => Promise.all([cluster?.stop(), s3?.stop()]));
 
 test('a running server gets an archive with the first target, without a restart, and its verification replays WAL', async () => {
   const container = await machine.must(`echo ${containerOf('main')}`);
-  await ctl(`backup target add far ${s3.location}`, keys);
+  await ctl(`backup target add far ${s3.location}`, s3Input);
   await archived();
   for (const app of ['shop', 'blog']) await asApp(app, 'CREATE TABLE rows AS SELECT generate_series(1, 167)');
   beforeDrop = await asApp('shop', 'SELECT clock_timestamp()');
@@ -100,7 +87,10 @@ test('after the loss of all machines, the archive has the writes after the last 
   await archived();
   await machine.cutPower();
   machine = cluster.machine(2);
-  assert.match(await ctl(`install --restore ${s3.location} --machines-are-off`, keys + recoveryKey), /main has the data of its last dump/);
+  assert.match(
+    await ctl(`install --restore ${s3.location} --machines-are-off`, s3Input + recoveryKey),
+    /main has the data of its last dump/,
+  );
   assert.equal(await asApp('shop', count), '167');
   await archived();
   await ctl(`db restore main --at '${at}'`);

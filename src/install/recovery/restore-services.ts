@@ -31,6 +31,7 @@ import {
   whyNotContinued,
   withMissingPaths,
 } from '#plan/install/recovery/total-loss.ts';
+import { isReplicated, lacksOnlyNodes } from '#plan/volumes/replicated.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { visible } from '#platform/terminal.ts';
 import { adminEnvironment, insist } from '#install/machine/admin.ts';
@@ -179,14 +180,20 @@ async function awaitServices(host: InstallHost, context: InstallContext, missing
   const targets = [...tables.services].flatMap(([service, { modRevision }]) => (waiting.has(service) ? [] : { service, modRevision }));
   context.terminal.out(`waiting for ${count(targets.length, 'service')}\n`);
   const { rows, watched } = serviceRows(context, targets);
-  const left = await awaitAll(host, context, { rows: rows.map((row) => withAnyRevision(context, row)), watched }, servicesMs);
+  const restored = rows.map((row) => untilRestored(context, row, isReplicated(tables, row.name)));
+  const left = await awaitAll(host, context, { rows: restored, watched }, servicesMs);
   return left.map(([{ name }, { advice = `photoncloud-ctl why ${name}`, text }]) => ({ name, services: [name], problem: text, advice }));
 }
 
-/** Makes a row count as restored once its instances are ready: a rollout that was paused or had failed before the loss stays so. */
-function withAnyRevision({ clusterId }: InstallContext, row: Row): Row {
+/**
+ * Makes a row count as restored once its instances are ready, except members that have no node. A rollout that was paused or had failed
+ * before the loss stays so.
+ */
+function untilRestored({ clusterId }: InstallContext, row: Row, hasMembers: boolean): Row {
   const evaluate: Row['evaluate'] = (mirror) => {
     const status = mirroredEntry(clusterId, mirror, 'service-status', row.name)?.record;
+    if (hasMembers && status?.observed_mod_revision && lacksOnlyNodes(status))
+      return { state: 'done', text: `${status.ready}/${status.desired} ready; the other members wait for nodes` };
     if (!status?.observed_mod_revision || ['complete', 'progressing', undefined].includes(status.rollout?.state))
       return row.evaluate(mirror);
     const { completed = 0, desired, ready } = status;

@@ -7,15 +7,14 @@ import { parseTime } from '#ops/access/audit.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { createMove } from '#ops/moves/moves.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
-import { archivesOf, describeWindow, msOf, outsideWindow, type Point, pointOf, windowsOf } from '#plan/backups/archives.ts';
+import { archivesOf, describeWindow, msOf, outsideWindow, type Point, windowsOf } from '#plan/backups/archives.ts';
 import { isRemote } from '#plan/backups/repository.ts';
-import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasVersionOf, whyNoArchive } from '#plan/databases/archive.ts';
 import { recordsIn } from '#plan/databases/change.ts';
 import { databasesOn, newServer, type Server, sqlNameOf } from '#plan/databases/records.ts';
-import { keptNameOf } from '#plan/databases/restore-steps.ts';
+import { keptNameOf, restoringSlotsOf, restorePointOf } from '#plan/databases/restore-steps.ts';
 import { requestRestore } from '#plan/moves/restore-request.ts';
-import { createContext } from '#plan/placement/context.ts';
+import { createContext, type PlanContext } from '#plan/placement/context.ts';
 import { hasEnded, movesOf, newMove } from '#plan/volumes/move-record.ts';
 import { readLastChange, requestChange, type RequestedChange } from './change.ts';
 import { readServer, writeServer } from './servers.ts';
@@ -68,7 +67,7 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
   if (last.change && last.change.outcome === undefined) return started({ request_id: last.change.request_id, under_way: true });
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
-  const point = checkedPoint(tables, source, at, input);
+  const point = checkedPoint(createContext(snapshot), source, at, input);
   // A failed restore leaves its new server stopped, and without data.
   const isLeft = last.change?.restore?.from === from && !tables.volumes.has(name) && tables.services.get(name)?.record.stopped;
   const isNew = as !== undefined && !isLeft;
@@ -82,7 +81,7 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
     const record = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources)?.service;
     if (record) tables.services.set(name, { key: '', createRevision: 0, modRevision: 0, lease: '0', unknown: [], record });
   }
-  const move = database === undefined ? moveOf(snapshot, name, point, isMachineOff) : undefined;
+  const move = database === undefined ? moveOf(createContext(snapshot), name, point, isMachineOff) : undefined;
   if (isNew) checkWritten(await writeServer(context, { image: point.base.image, name: as, stack, resources }, { stopped: true }));
   const id = context.random.hex(3);
   const request = { request_id: id, restore: { ...restore, ...(move && { move_id: newMove(move, id, 0).move_id }) } };
@@ -95,11 +94,11 @@ function refusalOf(name: string, at: string, why: string, next: string): PhotonE
   return new PhotonError('invalid_argument', `could not restore it to ${at}: ${why}`, { where: `service/${name}`, next });
 }
 
-function checkedPoint(tables: ClusterTables, server: Server, at: string, { as, database }: DatabaseRestoreInput): Point {
-  const { image, service } = server;
+function checkedPoint(context: PlanContext, server: Server, at: string, { as, database }: DatabaseRestoreInput): Point {
+  const [{ tables }, { image, service }] = [context.snapshot, server];
   const refusal = (why: string, next: string): PhotonError => refusalOf(service.name, at, why, next);
-  const archives = archivesOf(tables, service.name);
-  const [point, windows] = [pointOf(archives, tables, at), windowsOf(archives, tables)];
+  const point = restorePointOf(tables, service.name, at, restoringSlotsOf(context, service.name));
+  const windows = windowsOf(archivesOf(tables, service.name), tables);
   if (windows.length === 0)
     throw refusal(
       whyNoArchive(server, tables) ?? 'it has no base backup yet',
@@ -116,15 +115,17 @@ function checkedPoint(tables: ClusterTables, server: Server, at: string, { as, d
   return point;
 }
 
-/** Returns the move that fills slot 0 of a server. */
-function moveOf(snapshot: ClusterSnapshot, service: string, { archive, at, target }: Point, isMachineOff: boolean | undefined): Move {
-  const { tables } = snapshot;
+/** Returns the move that fills one slot of a server, if possible the one with the archive. Other members clone it. */
+function moveOf(context: PlanContext, service: string, { archive, at, target }: Point, isMachineOff: boolean | undefined): Move {
+  const { tables } = context.snapshot;
+  const slots = restoringSlotsOf(context, service);
+  const slot = Number(slots.find((one) => one === archive.slot) ?? slots[0] ?? 0);
   const home = tables.volumes.get(archive.service)?.get(archive.slot)?.record.node_id;
   // Other nodes may lack the directory.
   const to = service !== archive.service && !isRemote(target) && tables.liveness.has(home ?? '') ? home : undefined;
-  const request = { service, slot: 0, at, to, target: target.name, archive: { service: archive.service, slot: archive.slot } };
+  const request = { service, slot, at, to, target: target.name, archive: { service: archive.service, slot: archive.slot } };
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
-  const move = requestRestore(createContext(snapshot), { ...request, trigger: 'operator', is_source_off: isMachineOff }, underWay);
+  const move = requestRestore(context, { ...request, trigger: 'operator', is_source_off: isMachineOff }, underWay);
   if ('advice' in move) {
     const advice = move.advice.replace(/backup restore \S+/, `db restore ${service} --at ${at}`);
     throw refusalOf(service, at, move.problem, advice.charAt(0).toUpperCase() + advice.slice(1));

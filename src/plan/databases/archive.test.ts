@@ -6,12 +6,15 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { archivesOf, msOf, pointOf, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
+import { lossWrites } from '#plan/install/recovery/total-loss.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { requestRestore } from '#plan/moves/restore-request.ts';
+import { requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { retained } from './archive-results.ts';
 import { databaseJobOf, newServer, serverOf } from './records.ts';
+import { withReplicas } from './replicas.ts';
+import { restoringSlotsOf } from './restore-steps.ts';
 
 const version = '1'.repeat(16);
 const [hourS, dayS] = [3600, 86_400];
@@ -109,10 +112,10 @@ class Cluster extends ModelCluster {
   }
 
   /** As the command does. */
-  restore(service: string, more: Partial<DatabaseChange['restore']> = {}): void {
+  restore(service: string, more: Partial<DatabaseChange['restore']> = {}, other: Partial<RestoreRequest> = {}): void {
     const at = this.windows[0]?.until ?? assert.fail();
     const request = { service, slot: 0, at, target: 'far', archive: { service: 'main', slot: '0' }, trigger: 'operator' } as const;
-    const move = more.database === undefined ? requestRestore(createContext(this.snapshot()), request, []) : undefined;
+    const move = more.database === undefined ? requestRestore(createContext(this.snapshot()), { ...request, ...other }, []) : undefined;
     if (move && 'advice' in move) assert.fail(move.problem);
     const restore = { at, ...more, ...(move && { move_id: move.move_id }) };
     this.put('database-change', { service, request_id: 'abcdef', since: timestamp(this.nowMs), restore }, service);
@@ -407,4 +410,55 @@ test('one database is restored by an order that can only read the archive', () =
   const order = cluster.seen.find(({ archive }) => archive?.work === 'restore');
   assert.partialDeepStrictEqual(order, { task: 'replay', archive: { database: 'app_web', kept_as: 'before_abcdef_app_web' } });
   assert.deepEqual([cluster.change().outcome, cluster.tables.moves.size], ['done', 0]);
+});
+
+/** Three members, which elect the first ready one. */
+class Members extends Cluster {
+  constructor() {
+    super();
+    this.addNode('c', { api_port: 9102 });
+    const service = withReplicas(serverOf(this.tables.services.get('main')?.record) ?? assert.fail(), 3);
+    const { build: _build, ...run } = service.run ?? {};
+    this.addService({ ...service, run });
+    this.wait(30, 4);
+  }
+
+  override runAgents(): void {
+    super.runAgents();
+    const ready = this.instances('main').filter((one) => one.extra_ports && one.state === 'ready' && this.tables.liveness.has(one.node_id));
+    if (ready[0] && !ready.some(({ subset }) => subset)) this.put('instance', { ...ready[0], subset: 'primary' });
+  }
+
+  nodeOf = (slot: number): string => this.instances('main').find((one) => one.slot === slot)?.node_id ?? '';
+}
+
+test('while the machine of slot 0 is lost, another member gets the restored data, and the restore ends without a third node', () => {
+  const cluster = new Members();
+  const lost = cluster.nodeOf(0);
+  cluster.die(lost);
+  cluster.wait(60, 2);
+  assert.deepEqual(restoringSlotsOf(createContext(cluster.snapshot()), 'main'), ['1', '2']);
+  assert.throws(() => cluster.restore('main', {}, { slot: 1 }), new RegExp(`node ${lost}, which has the data, does not report`));
+  cluster.restore('main', {}, { slot: 1, archive: { service: 'main', slot: '1' }, is_source_off: true });
+  const seeds = cluster.assignments('main').flatMap(({ is_seed: isSeed, slot }) => (isSeed ? slot : []));
+  assert.deepEqual([cluster.change().outcome, seeds, cluster.status('main')?.ready, cluster.problems], ['done', [1], 2, []]);
+  cluster.live(lost);
+  cluster.wait(30, 3);
+  assert.deepEqual([cluster.status('main')?.ready, cluster.problems], [3, []]);
+});
+
+test('after the loss of the other machines, one node searches the archives of all members', () => {
+  const cluster = new Members();
+  const [own, lost] = [cluster.nodeOf(0), [cluster.nodeOf(1), cluster.nodeOf(2)]];
+  for (const id of lost) cluster.die(id);
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), epoch: 1 });
+  for (const { key, record } of lossWrites(cluster.tables, new Set(lost), { nodeId: own, isIngress: false }))
+    if (!record) cluster.delete(key);
+  cluster.workIn(30, 3);
+  const searches = cluster.seen.filter(({ archive }) => archive?.work === 'find');
+  assert.deepEqual(
+    searches.map(({ node_id: id, repository }) => `${id} ${repository?.path.split('/').at(-1)}`).sort(),
+    [0, 1, 2].map((slot) => `${own} ${slot}-wal`),
+  );
+  assert.deepEqual([cluster.workIn(30), cluster.problems], [['wal'], []]);
 });

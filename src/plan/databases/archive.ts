@@ -1,13 +1,14 @@
 // Decides when each slot of a PostgreSQL server archives its WAL, saves a base backup, verifies it, and deletes old ones (ADR 34). Pure.
 // Guarantees: only the deletion delays the WAL, and no other order uses the repository meanwhile. After a restore of the store, nothing is
 // deleted before a node has searched the repository. No record of an archive is ever deleted here.
+import { replicasOf } from '#model/apps/defaults.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Archive, BackupTarget, Volume, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { Entry } from '#model/store/entry.ts';
-import { runOfSlot } from '#model/volumes/mounts.ts';
+import { replicatedVolumeOf, runOfSlot } from '#model/volumes/mounts.ts';
 import { archiveSuffix, type ArchiveWork, type Base, msOf, type Point, replayOf, verifiedSlotOf } from '#plan/backups/archives.ts';
 import { longestPruneMs } from '#plan/backups/prune.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
@@ -21,6 +22,7 @@ import { planAction, remove } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { closed, failed, isOpen, pruned, recordAfter, retained } from './archive-results.ts';
+import { recordsIn } from './change.ts';
 import { parseImage } from './engines.ts';
 import { dataVolumeOf, type Server, serverOf } from './records.ts';
 
@@ -87,8 +89,8 @@ export function planArchives(context: PlanContext): void {
   const owners = new Set<string>();
   for (const name of [...tables.volumes.keys()].sort()) {
     const server = serverOf(tables.services.get(name)?.record);
-    for (const id of server ? [...(tables.volumes.get(name)?.keys() ?? [])].sort() : []) {
-      const slot = server && archivedSlotOf(tables, server, tables.volumes.get(name)?.get(id)?.record);
+    for (const volume of server ? archivedVolumesOf(context, server) : []) {
+      const [id, slot] = [volume.slot, server && archivedSlotOf(tables, server, volume)];
       if (!slot || (whyNoArchive(slot.server, tables) !== undefined && !tables.archives.get(name)?.has(id))) continue;
       owners.add(ownerOf(slot.volume));
       if (!tables.invalid.has(context.key('archive', name, id))) planSlot(context, slot, orders);
@@ -102,6 +104,18 @@ export function planArchives(context: PlanContext): void {
   }
   for (const entry of orders.filter(({ record }) => isStray(tables, record, owners)))
     planAction(context, 'archive_advance', entry.key, 'its owner no longer needs it', [remove(entry)]);
+}
+
+/** Returns the data of a server's slots. After a restore of the store, one node also searches for the members that have no data yet. */
+function archivedVolumesOf({ nodes, snapshot: { tables } }: PlanContext, server: Server): Volume[] {
+  const [{ service }, epoch] = [server, tables.meta?.record.epoch];
+  const own = recordsIn(tables.volumes.get(service.name)).sort((a, b) => (a.slot < b.slot ? -1 : 1));
+  const host = own.find(({ node_id: id }) => nodes.get(id).health === 'alive');
+  if (!epoch || !host || !replicatedVolumeOf(service.run) || whyNoArchive(server, tables) !== undefined) return own;
+  const unsearched = Array.from({ length: replicasOf(service) }, (_, slot) => String(slot)).filter(
+    (slot) => !own.some((one) => one.slot === slot) && tables.archives.get(service.name)?.get(slot)?.record.epoch !== epoch,
+  );
+  return [...own, ...unsearched.map((slot) => ({ ...host, slot }))];
 }
 
 function isStray({ databaseChanges }: ClusterTables, { order_id: id, owner }: VolumeOrder, owners: ReadonlySet<string>): boolean {

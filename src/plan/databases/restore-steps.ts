@@ -1,16 +1,17 @@
 // Decides the next step of a restore to a point in time. A move restores a whole server, and an order a single database. Pure.
-// Guarantees: a new server starts only with its data. A restore has succeeded only once the server is ready, and accepts the present
-// passwords of its apps.
+// Guarantees: a new server starts only with its data. A restore has succeeded only once the server is ready, with each member that has
+// a node, and accepts the present passwords of its apps.
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
-import { archivesOf, msOf, outsideWindow, pointOf, replayOf } from '#plan/backups/archives.ts';
+import { archivesOf, msOf, outsideWindow, type Point, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { approachOf } from '#plan/backups/slot-data.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
-import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { hasEnded, isBeforeSwitch, orderProblemOf, viewMove } from '#plan/volumes/move-record.ts';
+import { lacksOnlyNodes, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 import { archivedSlotOf, archiveOrderOf, whyNotReplayed } from './archive.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { databasesOn, jobNameOf, type Server } from './records.ts';
@@ -30,6 +31,19 @@ const runsAtOnce = 20;
 
 /** Returns the name under which a restore keeps the database that it replaces. */
 export const keptNameOf = (requestId: string, database: string): string => `before_${requestId}_${database}`.slice(0, 63);
+
+/** Returns the slots of a replicated server that could start with restored data on their present nodes. */
+export function restoringSlotsOf({ nodes, snapshot: { tables } }: PlanContext, name: string): string[] {
+  return replicaCopiesOf(tables, tables.services.get(name)?.record ?? { name }).flatMap(({ record: { node_id: id, slot } }) =>
+    nodes.get(id).health === 'alive' && nodes.get(id).intent !== 'draining' ? slot : [],
+  );
+}
+
+/** Returns the backups for a time, if possible of one of these slots: a directory may have only the archive of its own node. */
+export function restorePointOf(tables: ClusterTables, service: string, at: string, slots: readonly string[]): Point | undefined {
+  const archives = archivesOf(tables, service).sort((a, b) => Number(slots.includes(b.slot)) - Number(slots.includes(a.slot)));
+  return pointOf(archives, tables, at);
+}
 
 const failure = ({ change, restore }: Restoring, why: string): Step =>
   ending(change, `could not restore ${restore.database ?? 'it'} to ${restore.at}: ${why.slice(0, 800)}`);
@@ -69,8 +83,10 @@ function setPasswords(context: PlanContext, { change, entry, restore }: Restorin
   const runOf = (job: string) => [...(tables.jobRuns.get(job)?.values() ?? [])].find(({ createRevision }) => createRevision > restoredAt);
   const due = jobs.filter((job) => !runOf(job));
   if (due.length > 0) return { change, writes: due.slice(0, runsAtOnce).map((job) => startRun(context, job)) };
+  const status = tables.statuses.get(change.service)?.record;
+  const isShort = replicatedVolumeOf(entry.record.run) && status && lacksOnlyNodes(status);
   const all = [
-    { name: 'the server', ...progressOfService(context, entry) },
+    ...(isShort ? [] : [{ name: 'the server', ...progressOfService(context, entry) }]),
     ...jobs.map((job) => ({ name: job, ...progressOfRun(tables, job, runOf(job)?.record) })),
   ];
   const open = all.find(({ state }) => state === 'failed') ?? all.find(({ state }) => state === 'waiting');
@@ -111,11 +127,7 @@ function followOrder(context: PlanContext, at: Restoring, database: string): Ste
   const approach = slot && approachOf(context, slot, 'backup');
   if (!approach || 'problem' in approach || approach.revision === undefined)
     return failure(at, approach && 'problem' in approach ? approach.problem : 'the server does not run');
-  // A directory may have only the archive of its own node.
-  const archives = archivesOf(tables, change.service).sort(
-    (a, b) => Number(b.slot === slot.volume.slot) - Number(a.slot === slot.volume.slot),
-  );
-  const point = pointOf(archives, tables, restore.at);
+  const point = restorePointOf(tables, change.service, restore.at, [primary]);
   const refusal = point ? whyNotReplayed(context, approach, point.base) : outsideWindow;
   if (!point || refusal !== undefined) return failure(at, refusal ?? '');
   const work = { work: 'restore', database, kept_as: kept } as const;

@@ -16,6 +16,7 @@ import { missingCopies } from '#plan/volumes/copies.ts';
 import { isInside, type SlotId } from '#plan/volumes/holds.ts';
 import { type Group, groupOfSlot, type Obstacle, whyTied } from './group.ts';
 import { concerns, newMove, slotName } from '#plan/volumes/move-record.ts';
+import { replicaCopiesOf } from '#plan/volumes/replicated.ts';
 import { bestTarget, targetCheck } from './target.ts';
 
 export type Restore = NonNullable<Move['restore']>;
@@ -101,9 +102,10 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   const isAlive = from !== undefined && context.nodes.get(from).livenessRevision !== 0;
   const preferred = request.to ?? (isAlive ? from : undefined);
   const leaves = as === undefined && from !== undefined && preferred !== from;
-  if (leaves && !isAlive && !request.is_source_off)
+  const silent = leaves && !isAlive ? from : silentMemberOf(context, request);
+  if (silent !== undefined && !request.is_source_off)
     return {
-      problem: `node ${from}, which has the data, does not report, and its instance may still run`,
+      problem: `node ${silent}, which has the data, does not report, and its instance may still run`,
       advice: `make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request))} --machine-is-off`,
     };
   const isLost = as === undefined && group.records.some(({ record }) => record.is_lost);
@@ -141,6 +143,12 @@ export function requestRestore(context: PlanContext, request: RestoreRequest, ot
   };
   const replaced = as === undefined && { slots: [...group.slots], ...(from !== undefined && { from }) };
   return newMove({ service, slot, to, trigger, restore, volumes, ...replaced }, nonce, nowMs);
+}
+
+/** Returns a node that does not report, and has a copy that the restore abandons. Such members may still accept writes. */
+function silentMemberOf({ nodes, snapshot: { tables } }: PlanContext, { as, service }: RestoreRequest): string | undefined {
+  const copies = as === undefined ? replicaCopiesOf(tables, tables.services.get(service)?.record ?? { name: service }) : [];
+  return copies.map(({ record }) => record.node_id).find((id) => nodes.get(id).livenessRevision === 0);
 }
 
 /** Returns whether a slot has a directory inside one of `outer`, and waits because all its data is missing. It is then restored too. */

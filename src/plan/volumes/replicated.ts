@@ -1,7 +1,7 @@
 // Volumes whose data the instances replicate themselves (ADR 33): which slots have a copy, and how a slot abandons its copy. Pure.
 // Guarantees: no copy is deleted. A slot that abandons its copy never starts on it again.
 import { sha256Hex } from '#model/core/digest.ts';
-import type { Service, Volume, VolumeOrder } from '#model/core/generated.ts';
+import type { Service, ServiceStatus, Volume, VolumeOrder } from '#model/core/generated.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
@@ -12,6 +12,12 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 export function isReplicated({ assignments, services }: ClusterTables, service: string): boolean {
   const records = [services.get(service), ...(assignments.get(service)?.values() ?? [])];
   return records.every((entry) => replicatedVolumeOf(entry?.record.run) !== undefined);
+}
+
+/** Checks whether a replicated service has a primary, and all of its missing members wait for a node. A restore can't do more. */
+export function lacksOnlyNodes({ blocked, conditions, desired, ready }: ServiceStatus): boolean {
+  const homeless = new Set(blocked.flatMap(({ reason, slot }) => (reason === 'no_node' || reason === 'member_absent' ? (slot ?? []) : [])));
+  return ready > 0 && homeless.size > 0 && ready + homeless.size >= desired && !conditions.some(({ type }) => type === 'subset_empty');
 }
 
 /** Returns the records of the slots that have a copy of a service's replicated volume. */

@@ -1,5 +1,5 @@
 // Archives a running PostgreSQL, and replays that archive (ADR 34). The scripts run as the owner of its files, after the login of a dump.
-// Guarantees: the spool has all WAL since a base backup, or is discarded. It and the replication slot take a limited share of the disk.
+// Guarantees: the spool has all WAL since a base backup, or is discarded. It and the WAL that the server keeps for it take a limited share of the disk.
 // A replay fails unless it reaches its time.
 import { postgres } from './postgres.ts';
 
@@ -12,23 +12,28 @@ export const archiveSlot = 'photoncloud_archive';
 /** In the directory of a base backup. */
 const baseDirectory = 'photoncloud-base';
 
-// The limit is a power of two less one, so that it seldom changes, and differs from one of a user. It would also invalidate other slots.
+// The limit is a power of two less one, so that it seldom changes, and differs from one of a user. It holds without a controller.
+// The limit for slots would also invalidate those of a user, and a user's own may be too high: `wal_keep_size` then replaces our slot.
 const beside = `export PGAPPNAME=${archiveSlot} PGOPTIONS="$PGOPTIONS -c lc_messages=C"
 data=$(sql -c 'SHOW data_directory')
 spool=$data/${spoolPath.join('/')} slot="FROM pg_replication_slots WHERE slot_name = '${archiveSlot}'"
-reserve="SELECT pg_create_physical_replication_slot('${archiveSlot}', true)"
+settings="(SELECT *, source = 'command line' OR is_altered AND (mb < 63 OR mb & (mb + 1) <> 0) AS is_users FROM (
+  SELECT name, source, setting::bigint AS mb, coalesce(sourcefile, '') ~ 'auto.conf' AS is_altered FROM pg_settings
+  WHERE name IN ('max_slot_wal_keep_size', 'wal_keep_size') OFFSET 0) found) settings"
 quietly() { sql -o /dev/null "$@"; }
-set_limit() {
+keep_wal() {
   quietly <<SQL
-SELECT change, 'SELECT pg_reload_conf()' FROM (SELECT * FROM pg_settings WHERE name = 'max_slot_wal_keep_size' OFFSET 0) settings,
-  LATERAL (SELECT coalesce(sourcefile, '') ~ 'auto.conf' AS is_altered, setting::int AS mb,
-    $1 AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name <> '${archiveSlot}' AND NOT temporary) AS is_needed) facts,
-  LATERAL (SELECT 'ALTER SYSTEM ' || CASE WHEN is_needed THEN 'SET ' || name || ' = $limit' ELSE 'RESET ' || name END AS change) own
-  WHERE source <> 'command line'
-    AND CASE WHEN is_altered THEN mb >= 63 AND mb & (mb + 1) = 0 AND (mb <> $limit OR NOT is_needed) ELSE is_needed END \\gexec
+SELECT $1 AND NOT is_users AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name <> '${archiveSlot}' AND NOT temporary)
+  AS has_slot FROM $settings WHERE name <> 'wal_keep_size' \\gset
+SELECT pg_drop_replication_slot(slot_name) $slot AND (wal_status = 'lost' OR NOT :'has_slot');
+SELECT 'ALTER SYSTEM ' || CASE WHEN is_needed THEN 'SET ' || name || ' = $limit' ELSE 'RESET ' || name END, 'SELECT pg_reload_conf()'
+  FROM $settings, LATERAL (SELECT CASE name WHEN 'wal_keep_size' THEN $1 AND NOT :'has_slot' AND (is_altered OR mb < $limit)
+    ELSE :'has_slot' END AS is_needed) need
+  WHERE NOT is_users AND CASE WHEN is_altered THEN mb <> $limit OR NOT is_needed ELSE is_needed END \\gexec
+SELECT pg_create_physical_replication_slot('${archiveSlot}', true) WHERE :'has_slot' AND NOT EXISTS (SELECT $slot);
 SQL
 }
-discard() { quietly -c "SELECT pg_drop_replication_slot(slot_name) $slot"; rm -rf "$spool"; set_limit false; }
+discard() { rm -rf "$spool"; keep_wal false; }
 disk=$(df -Pk "$data/pg_wal" | awk 'NR == 2 { print int($4 / 1024), ($2 > 10485760 ? 1024 : int($2 / 10240)) }')
 free_mb=\${disk% *} spare_mb=\${disk#* } limit=63
 while [ $((limit * 20 + 10)) -le "$free_mb" ]; do limit=$((limit * 2 + 1)); done`;
@@ -44,7 +49,7 @@ needed_mb=$(sql -c "SELECT (sum(pg_database_size(oid)) / 1048576)::bigint + $lim
 if [ -z "$after" ]; then
   discard
   trap discard EXIT
-  set_limit true; quietly -c "$reserve"
+  keep_wal true
 fi
 pg_basebackup --no-password --pgdata="$dump/${baseDirectory}" --wal-method=none --checkpoint=fast --no-sync --no-manifest
 segment=$(sed -n 's/^START WAL LOCATION: .*(file \(.*\))$/\1/p' "$dump/${baseDirectory}/backup_label")
@@ -65,8 +70,7 @@ echo "segment $segment"`;
 const wal = String.raw`${beside}
 end() { discard; [ -z "$1" ] || echo "gap $1"; exit 0; }
 [ "$after" ] && [ -e "$spool/order.$after" ] || end ''
-quietly -c "SELECT pg_drop_replication_slot(slot_name) $slot AND wal_status = 'lost'" -c "$reserve WHERE NOT EXISTS (SELECT $slot)"
-set_limit true
+keep_wal true
 cd "$spool"
 size=$(sql -c "SELECT setting FROM pg_settings WHERE name = 'wal_segment_size'")
 for file in *.partial; do [ ! -s "$file" ] || [ "$(stat -c %s "$file")" = "$size" ] || : >"$file"; done
@@ -83,7 +87,7 @@ fi
 lsn=$(sql -c "SELECT $position - 1")
 if ! said=$(pg_receivewal --no-password --no-loop --directory=. --endpos="$lsn" 2>&1); then
   case $said in
-    *'has already been removed'*) end 'the server has deleted WAL: its replication slot was dropped, or exceeded its limit' ;;
+    *'has already been removed'*) end 'the server has deleted WAL: it exceeded the limit, or its replication slot was dropped' ;;
     *"not in this server's history"*) end 'the server has continued on another timeline' ;;
   esac
   echo >>failures; [ "$(wc -l <failures)" -lt 20 ] || end 'pg_receivewal has failed 20 times'
@@ -106,13 +110,14 @@ const loadedName = 'photoncloud_restore';
  * Replays the WAL in `$dump` on the base backup in `$volume`, up to `$at`, and leaves a stopped server with the present password of its
  * administrator. With `$database`, it also dumps that one for `replace`.
  *
- * The newest writes are in the `.partial` file. Without `hot_standby`, the server is ready only after it has reached the time. The settings
- * of Patroni would make a single server wait for a standby.
+ * The newest writes are in the `.partial` file. Without `hot_standby`, the server is ready only after it has reached the time. The parameters
+ * that Patroni has written stay, except those that tie the server to other members or to a path.
  */
 const replay = String.raw`mkdir -p "$PGDATA"; chmod 700 "$PGDATA"; cd "$PGDATA"
 mv "$volume/${baseDirectory}"/* .; rm -r "$volume/${baseDirectory}"
-rm -f standby.signal patroni.dynamic.json; touch recovery.signal
-if [ -f postgresql.base.conf ]; then mv postgresql.base.conf postgresql.conf; echo "listen_addresses = '*'" >>postgresql.conf; fi
+rm -f standby.signal; touch recovery.signal
+[ ! -f postgresql.base.conf ] ||
+  sed -Ei '/^(synchronous_standby_names|primary_|recovery_|wal_keep_size|cluster_name|hba_file|ident_file)/d' postgresql.conf
 timeline=$(ls "$dump" | sed -n 's/^\([0-9A-F]\{8\}\)[0-9A-F]\{16\}.*/\1/p' | tail -n 1)
 echo 'local all all trust' >/tmp/hba
 postgres -c hba_file=/tmp/hba -c listen_addresses= -c port="$port" -c unix_socket_directories=/tmp -c ssl=off -c hot_standby=off \

@@ -27,7 +27,7 @@ import type { SlotId } from '#plan/volumes/holds.ts';
 import type { Obstacle } from '#plan/moves/group.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
 import { backupOf, groupOfRestore, isUnsaved, isUnsavedPath, mayStartEmpty, requestRestore } from '#plan/moves/restore-request.ts';
-import { isReplicated, replicaCopiesOf } from '#plan/volumes/replicated.ts';
+import { isReplicated, lacksOnlyNodes, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 
 /** The machine that has restored the cluster. */
 export interface Successor {
@@ -254,6 +254,9 @@ export function restoreWarnings(tables: ClusterTables): string[] {
     const isKept = copy && !other && !last.has(slotName(slotOf(copy))) && !lostVolumes(tables).includes(copy);
     return isKept ? `${record.name} continues with the copy on ${copy.node_id}, which may lack the last writes` : [];
   });
+  const short = [...tables.statuses]
+    .filter(([name, { record }]) => isReplicated(tables, name) && lacksOnlyNodes(record))
+    .map(([name, { record }]) => `${name} has ${record.ready} of ${record.desired} members. For the others: photoncloud-ctl node add`);
   const archived = [...new Set(parts.map(({ service }) => service))]
     .filter((name) => windowsOf(archivesOf(tables, name), tables).length > 0)
     .filter((name) => !movesOf(tables).findLast(({ record }) => record.service === name && record.switched_at)?.record.restore?.archive)
@@ -261,7 +264,14 @@ export function restoreWarnings(tables: ClusterTables): string[] {
       (name) =>
         `${name} has the data of its last dump. For later writes, see photoncloud-ctl db list, and run db restore ${name} --at TIME`,
     );
-  return [...empty, ...paths, ...alone, ...archived, ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : []))];
+  return [
+    ...empty,
+    ...paths,
+    ...alone,
+    ...short,
+    ...archived,
+    ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : [])),
+  ];
 }
 
 /** A run of `install --restore` on a machine whose store is from an earlier one. */

@@ -49,7 +49,7 @@ async function printStatus(context: Context, status: ClusterStatus): Promise<voi
   const tables = await Promise.all(
     kinds.map(async (kind) => {
       const records = await context.ops.listRecords({ kind });
-      return records.length === 0 ? '' : `\n${await renderRecords(context, kind, records, wide)}`;
+      return records.length === 0 ? '' : `\n${await renderRecords(context, kind, records, wide, status)}`;
     }),
   );
   const troubles = {

@@ -5,6 +5,7 @@ import { parseKey } from '#model/core/keys.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
+import type { ClusterStatus } from '#plan/explain/status/status.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Terminal } from '#platform/terminal.ts';
 import { type TableRecord, recordTable, type View } from './columns.ts';
@@ -32,10 +33,20 @@ export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): Vi
   };
 }
 
-/** Renders records as a table; lists the other kinds that it shows. */
-export async function renderRecords(context: Context, kind: Kind, records: readonly TableRecord[], wide: boolean): Promise<string> {
+function withStatus(view: View, { nodes, services }: ClusterStatus): View {
+  const ready = new Map(services.map((one) => [one.name, one.ready]));
+  return {
+    ...view,
+    alive: new Set(nodes.flatMap(({ alive, node_id: id }) => (alive ? id : []))),
+    statuses: new Map([...view.statuses].map(([name, one]) => [name, { ...one, ready: ready.get(name) ?? one.ready }])),
+  };
+}
+
+/** Renders records as a table; lists the other kinds that it shows. `status`: knows better which agents are silent. */
+export async function renderRecords(context: Context, kind: Kind, records: readonly TableRecord[], wide: boolean, status?: ClusterStatus): Promise<string> {
   const others = await Promise.all((shownKinds[kind] ?? []).map((other) => context.ops.listRecords({ kind: other })));
-  const { header, rows } = recordTable(kind, records, viewOf(context.clock.now(), others.flat()), wide);
+  const view = viewOf(context.clock.now(), others.flat());
+  const { header, rows } = recordTable(kind, records, status ? withStatus(view, status) : view, wide);
   return renderTable(header, rows, context.terminal.colour);
 }
 

@@ -1,6 +1,7 @@
 // How several pages show services, problems and events.
 import { Fragment, useState } from 'react';
 import { Link } from 'wouter';
+import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Empty } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
@@ -42,7 +43,14 @@ export function ServiceStatus({ service }: { service: ServiceSummary }) {
 
 const nodeTones = { active: 'good', failed: 'bad', draining: 'busy', pending: 'idle', provisioning: 'busy' } as const;
 
-export function NodeStatus({ node: { intent, state = 'pending' } }: { node: RecordOf<'node'> }) {
+/** Returns whether the agent of a node does not report, so that its records may be outdated. */
+export function useIsSilent(node: string): boolean {
+  const { data = [] } = useOperation('listProblems', {});
+  return data.some(({ reason, subject }) => subject === `node/${node}` && ['node_doubt', 'node_lost', 'node_failed'].includes(reason));
+}
+
+export function NodeStatus({ node: { intent, node_id: id, state = 'pending' } }: { node: RecordOf<'node'> }) {
+  if (useIsSilent(id) && state === 'active') return <Status tone="warn">Unknown</Status>;
   if (state === 'active' && intent === 'cordoned') return <Status tone="idle">Cordoned</Status>;
   return <Status tone={nodeTones[state]}>{wordsOf(state)}</Status>;
 }
@@ -56,7 +64,8 @@ export const instanceTones: Record<RecordOf<'instance'>['state'], Tone> = {
   gone: 'idle',
 };
 
-export function InstanceStatus({ instance: { state } }: { instance: RecordOf<'instance'> }) {
+export function InstanceStatus({ instance: { node_id: node, state } }: { instance: RecordOf<'instance'> }) {
+  if (useIsSilent(node) && state === 'ready') return <Status tone="warn">Unknown</Status>;
   return <Status tone={instanceTones[state]}>{wordsOf(state)}</Status>;
 }
 

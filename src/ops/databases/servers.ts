@@ -34,6 +34,7 @@ import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
 import { replicasOf } from '#model/apps/defaults.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
+import { silentNodes, withoutOverdue } from '#plan/nodes/silent.ts';
 import { allows } from '#plan/placement/constraints.ts';
 
 /** The input of `createDatabaseServer`. */
@@ -169,7 +170,9 @@ export async function allowDatabases(
   return changeRecord(context, 'service', [service.name], (current) => withAllowedStack(current, stack, allow));
 }
 
-export interface ListedMember extends Pick<ServiceInstance, 'instance_id' | 'node_id' | 'state'> {
+export interface ListedMember extends Pick<ServiceInstance, 'instance_id' | 'node_id'> {
+  /** `unknown`: its agent does not report. */
+  state: ServiceInstance['state'] | 'unknown';
   /** `primary` or `standby`. */
   role?: string;
   /** The lag of a standby. */
@@ -179,8 +182,8 @@ export interface ListedMember extends Pick<ServiceInstance, 'instance_id' | 'nod
 export interface ListedServer {
   server: string;
   image: string;
-  /** `degraded`: it has a primary, and not all of its members are ready; or it has two primaries. */
-  state: 'ready' | 'degraded' | 'not ready' | 'stopped' | 'upgrading';
+  /** `degraded`: it has a primary, and not all of its members are ready; or it has two primaries. `unknown`: the agent of its last primary does not report. */
+  state: 'ready' | 'degraded' | 'unknown' | 'not ready' | 'stopped' | 'upgrading';
   /** Of a server with replicas, by slot. */
   members?: ListedMember[];
   /** Why its last upgrade, rotation or restore has failed. */
@@ -210,15 +213,20 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
   const backupTargets = new Map(targets.map((record) => [record.name, { record }]));
   const statuses = new Map(found.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
   const servers = services.flatMap((one) => serverOf(one) ?? []);
-  const allMembers = await Promise.all(servers.map(({ service }) => membersOf(context, service)));
+  const ofNodes = await Promise.all((['cluster', 'node', 'liveness', 'node-report'] as const).map((kind) => listKind(context, kind)));
+  const silent = silentNodes(withoutOverdue(ofNodes.flat(), context.clock.now()));
+  const allInstances = await Promise.all(servers.map(({ service }) => readRecords(context, 'instance', [service.name])));
   return servers.map(({ image, service }, at) => {
-    const [members, ready] = [allMembers[at], statuses.get(service.name)?.ready ?? 0];
+    const [instances = [], ready] = [allInstances[at], statuses.get(service.name)?.ready ?? 0];
+    const members = membersOf(service, instances, silent);
+    const unknown = instances.filter(({ node_id: id, state }) => state === 'ready' && silent.has(id));
+    const isUnknown = unknown.some((one) => !members || one.subset === 'primary') && !members?.some(({ role }) => role === 'primary');
     const has = (problem: string): boolean => statuses.get(service.name)?.conditions.some(({ type }) => type === problem) ?? false;
     // The primary may run without its agent.
     const isReady = ready > 0 && !has('subset_empty');
     const change = changes.find((one) => one.service === service.name);
-    const isDegraded = members && (ready < replicasOf(service) || has('two_primaries'));
-    const usual = service.stopped ? 'stopped' : !isReady ? 'not ready' : isDegraded ? 'degraded' : 'ready';
+    const isDegraded = members && (ready < replicasOf(service) || unknown.length > 0 || has('two_primaries'));
+    const usual = service.stopped ? 'stopped' : isUnknown ? 'unknown' : !isReady ? 'not ready' : isDegraded ? 'degraded' : 'ready';
     const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
     const problem = change && changeFailure(change, context.clock.now())?.message;
     const text = change && describeChange(change, context.clock.now());
@@ -244,14 +252,15 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
 }
 
 /** Returns the members of a server; undefined if it has no replicas, or its single instance still runs. */
-async function membersOf(context: OpContext, { name, run }: Service): Promise<ListedMember[] | undefined> {
+function membersOf({ run }: Service, instances: ServiceInstance[], silent: ReadonlySet<string>): ListedMember[] | undefined {
   if (!replicatedVolumeOf(run)) return undefined;
-  const instances = await readRecords(context, 'instance', [name]);
   if (instances.length === 1 && instances[0]?.state === 'ready' && !instances[0].extra_ports) return undefined;
   return instances
     .sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0))
-    .map((one) => {
+    .map((one): ListedMember => {
+      const ids = { instance_id: one.instance_id, node_id: one.node_id };
+      if (silent.has(one.node_id) || one.reason_code === 'node_lost') return { ...ids, state: 'unknown', note: 'its agent does not report' };
       const [role, note] = [subsetOf(one), one.state === 'ready' ? one.health_note : undefined];
-      return { instance_id: one.instance_id, node_id: one.node_id, state: one.state, ...(role && { role }), ...(note && { note }) };
+      return { ...ids, state: one.state, ...(role && { role }), ...(note && { note }) };
     });
 }

@@ -10,6 +10,7 @@ import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
 import { hostCertificates } from '#plan/explain/why/https.ts';
 import type { Explanation, WhySubject } from '#plan/explain/why/parts.ts';
 import { explain } from '#plan/explain/why/why.ts';
+import { withoutOverdue } from '#plan/nodes/silent.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { inspectStore } from '#ops/store/inspect.ts';
 import { kindOf, parseIds } from '#ops/store/kinds.ts';
@@ -22,11 +23,9 @@ import { readSnapshot } from '#ops/store/snapshot.ts';
  * @role viewer for stacks
  */
 export async function explainSubject(context: OpContext, input: { subject: string }): Promise<Explanation> {
-  const [{ all, snapshot, events, leader }, access] = await Promise.all([
-    readSnapshot(context),
-    inspectStore(context, (store) => store.state()),
-  ]);
+  const access = await inspectStore(context, (store) => store.state());
   const storeFull = isKnown(access) && access.value.isFull;
+  const { all, snapshot, events, leader } = await readSnapshot(context, storeFull ? undefined : withoutOverdue);
   const subject = subjectOf(snapshot.tables, input.subject);
   const denied = deniedCalls(all, snapshot.nowMs);
   const certificates = hostCertificates(all, snapshot.nowMs);

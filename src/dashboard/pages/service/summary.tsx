@@ -3,7 +3,7 @@ import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
-import { InstanceStatus, instanceTones } from '#dashboard/pages/subjects.tsx';
+import { InstanceStatus, instanceTones, useIsSilent } from '#dashboard/pages/subjects.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
 import { Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
@@ -18,8 +18,9 @@ const Usage = lazy(async () => ({ default: (await import('./usage.tsx')).Usage }
 
 const rolloutTones = { progressing: 'busy', paused: 'warn', complete: 'good', failed: 'bad', rolled_back: 'bad' } as const;
 
-const roleOf = ({ health_note: note, state, subset }: Instance): string =>
-  state === 'ready' ? [subset ?? [], note ?? []].flat().join(', ') : '';
+function Role({ health_note: note, node_id: node, state, subset }: Instance) {
+  return !useIsSilent(node) && state === 'ready' ? [subset ?? [], note ?? []].flat().join(', ') : '';
+}
 
 export function Summary({ service }: OfService) {
   const instances = useRecords('instance', service.name);
@@ -40,7 +41,7 @@ export function Summary({ service }: OfService) {
               cell: ({ instance_id: id }) => <Link href={`/services/${service.name}/logs?instance=${id}`}>{id}</Link>,
             },
             { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
-            ...(service.subsets || instances.data?.some((one) => one.health_note) ? [{ title: 'Role', cell: roleOf }] : []),
+            ...(service.subsets || instances.data?.some((one) => one.health_note) ? [{ title: 'Role', cell: (one: Instance) => <Role {...one} /> }] : []),
             { title: 'Node', kind: 'detail', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
             {
               title: 'Address',

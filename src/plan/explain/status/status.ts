@@ -3,6 +3,7 @@ import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { type FloatingState, floatingStateOf } from '#plan/ingress/floating-address.ts';
+import { silentNodes } from '#plan/nodes/silent.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
 import { byId, entryKindOf, validRecordsOf } from '#plan/core/entries.ts';
@@ -36,7 +37,10 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
   const [meta] = validRecordsOf(all, 'cluster');
   const [nodes, services, statuses] = [byId(all, 'node'), byId(all, 'service'), byId(all, 'service-status')];
   const liveness = byId(all, 'liveness');
-  const ready = validRecordsOf(all, 'instance').filter(({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running');
+  const silent = silentNodes(all);
+  const marked = validRecordsOf(all, 'instance').filter(({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running');
+  const { known = [], unknown = [] } = Object.groupBy(marked, ({ node_id: id }) => (silent.has(id) ? 'unknown' : 'known'));
+  const [knownOf, unsure] = [Map.groupBy(known, ({ service }) => service), new Set(unknown.map(({ service }) => service))];
   const misfit = formatRefusal(formatOf(all.find((one) => entryKindOf(one) === 'cluster')));
   return {
     meta: misfit ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
@@ -54,7 +58,7 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
       agents_alive: liveness.size,
       services: services.size,
       instances: byId(all, 'instance').size,
-      instances_ready: ready.length,
+      instances_ready: known.length,
       invalid_records: all.filter(({ ok }) => !ok).length,
     },
     nodes: [...nodes].map(([id, node]) => ({
@@ -65,7 +69,8 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
       alive: liveness.has(id),
     })),
     services: [...services].map(([name, service]) => {
-      const { desired = null, ready = null, updated = null } = statuses.get(name) ?? {};
+      const { desired = null, ready: recorded = null, updated = null } = statuses.get(name) ?? {};
+      const ready = recorded !== null && unsure.has(name) ? Math.min(recorded, knownOf.get(name)?.length ?? 0) : recorded;
       return { name, valid: service !== undefined, managed: service?.run !== undefined, desired, ready, updated };
     }),
     findings: findProblems(facts),

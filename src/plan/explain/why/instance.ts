@@ -73,6 +73,12 @@ function isOutdated({ tables }: Why, { revision, service }: ServiceInstance): bo
   return desired !== undefined && revision !== undefined && desired !== revision;
 }
 
+/** Checks whether an instance was last reported as ready by an agent that is silent now. */
+export function isUnknown({ context }: Why, { node_id: id, state }: ServiceInstance): boolean {
+  const { entry, health } = context.nodes.get(id);
+  return state === 'ready' && entry !== undefined && ['doubt', 'lost', 'failed'].includes(health);
+}
+
 /** Formats an instance as one line, with its node and state. */
 export function instanceLine(why: Why, record: ServiceInstance): string {
   const desired = desiredOf(record);
@@ -82,6 +88,7 @@ export function instanceLine(why: Why, record: ServiceInstance): string {
       : `, to be ${desired === 'draining' ? 'drained' : desired}`;
   const node = why.context.nodes.get(record.node_id);
   const where = node.health === 'alive' ? record.node_id : `${record.node_id}, which ${whyNotPlaceable(node)}`;
+  if (isUnknown(why, record)) return `${record.instance_id} on ${where}: unknown${ending}`;
   const text = record.state === 'completed' ? explain('completed').message : record.reason;
   const reason = text === undefined ? '' : `: ${text}`;
   const subset = subsetOf(record);

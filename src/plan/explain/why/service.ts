@@ -21,7 +21,7 @@ import { capabilityRemedy } from './capabilities.ts';
 import { followInstance } from './prediction.ts';
 import { explainFloating } from './floating-address.ts';
 import { grantLines } from './grant.ts';
-import { blockInstance, instanceLine, lastCrash, outputOfEvent } from './instance.ts';
+import { blockInstance, instanceLine, isUnknown, lastCrash, outputOfEvent } from './instance.ts';
 import { localNameStates, wildcardNote } from './local-names.ts';
 import { changeFailure, describeChange } from '#plan/databases/change.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
@@ -67,7 +67,7 @@ export function explainService(why: Why, name: string): boolean {
   const instances = instancesOf(why, name);
   if (!entry && !broken && instances.length === 0 && !tables.statuses.has(name)) return false;
   answer.desired.push(...describeDesired(entry?.record, broken !== undefined), ...grantLines(why, name));
-  if (status) answer.actual.push(...statusLines(status, entry?.record));
+  if (status) answer.actual.push(...statusLines(withoutUnknown(why, status, instances), entry?.record));
   else if (entry) answer.actual.push('waiting for a controller');
   if (entry && status?.rollout?.canary) answer.has_canaries = true;
   const runs = runsOf(why, name);
@@ -150,6 +150,12 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
   if (updateSettingsOf(service).paused) lines.push('rollouts paused');
   if (dependenciesOf(service).length > 0) lines.push(`starts after ${dependenciesOf(service).join(', ')}`);
   return lines;
+}
+
+function withoutUnknown(why: Why, status: ServiceStatus, instances: readonly ServiceInstance[]): ServiceStatus {
+  if (!instances.some((one) => isUnknown(why, one))) return status;
+  const known = instances.filter((one) => one.state === 'ready' && !isUnknown(why, one)).length;
+  return { ...status, ready: Math.min(status.ready, known), updated: Math.min(status.updated, known) };
 }
 
 function statusLines(status: ServiceStatus, service: Service | undefined): string[] {

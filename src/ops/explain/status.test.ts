@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import * as ops from '#ops/index.ts';
+import { opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
+import { newServer } from '#plan/databases/records.ts';
+import { withReplicas } from '#plan/databases/replicas.ts';
+
+const time = '2026-12-01T00:00:00Z';
+const nodes = ['n0', 'n1', 'n2'];
+
+async function beat(context: TestOpContext, ids: readonly string[], behindMs = 0): Promise<void> {
+  for (const id of ids) await putAs(context, keyOf('demo', 'node-report', id), { last_heartbeat: timestamp(context.clock.now() - behindMs) });
+}
+
+function putMember(context: TestOpContext, slot: number, subset: string): Promise<number> {
+  const ids = { service: 'main', instance_id: `main-${slot}`, node_id: `n${slot}`, slot };
+  const record = { ...ids, ip: `10.0.0.${slot + 1}`, port: 20_000, state: 'ready', subset };
+  return putAs(context, keyOf('demo', 'instance', 'main', ids.instance_id), record);
+}
+
+/** Three members, with the primary on n0. No lease expires, as in a store without a quorum. */
+async function start(): Promise<TestOpContext> {
+  const context = opContext();
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: time });
+  const server = newServer({ name: 'main' }, 'postgres:17', { cpu_millicores: 500, memory_bytes: 2 ** 29 }) ?? assert.fail();
+  const revision = await putAs(context, keyOf('demo', 'service', 'main'), withReplicas(server, 3));
+  const status = { observed_mod_revision: revision, desired: 3, ready: 3, updated: 3, blocked: [], conditions: [] };
+  await putAs(context, keyOf('demo', 'service-status', 'main'), status);
+  const lease = await context.store.leaseGrant(3600);
+  for (const [slot, id] of nodes.entries()) {
+    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${slot + 1}`, state: 'active' });
+    const value = JSON.stringify({ session: 's', agent_uid: id, machine_id: id, boot_id: 'b', version: '1' });
+    await context.store.transact([], [{ type: 'put', key: keyOf('demo', 'liveness', id), value, lease }]);
+    await putMember(context, slot, slot === 0 ? 'primary' : 'standby');
+  }
+  await beat(context, nodes);
+  return context;
+}
+
+async function listed(context: TestOpContext): Promise<string> {
+  const [{ members = [], state } = assert.fail()] = await ops.listDatabases(context);
+  return `${state}: ${members.map((one) => one.role ?? one.state).join(' ')}`;
+}
+
+test('an agent whose heartbeat is overdue counts as silent despite its lease, and its member is neither ready nor the primary', async () => {
+  const context = await start();
+  await context.clock.advance(60_000);
+  assert.equal(await listed(context), 'unknown: unknown unknown unknown');
+  await beat(context, ['n1', 'n2']);
+  assert.equal(await listed(context), 'unknown: unknown standby standby');
+  await putMember(context, 1, 'primary');
+  assert.equal(await listed(context), 'degraded: unknown primary standby');
+  const { counts, findings, services } = await ops.clusterStatus(context);
+  assert.deepEqual([counts.agents_alive, counts.instances_ready, services[0]?.ready], [2, 2, 2]);
+  assert.ok(findings.some(({ reason, subject }) => reason === 'node_doubt' && subject === 'node/n0'));
+  const { actual } = await ops.explainSubject(context, { subject: 'main' });
+  assert.deepEqual(actual.slice(0, 2), ['2 of 3 ready', 'main-0 on n0, which may be lost: its agent does not report: unknown']);
+});
+
+test('a late heartbeat, or one from a clock that is behind, is not overdue', async () => {
+  const context = await start();
+  await context.clock.advance(45_000);
+  await beat(context, ['n0'], 80_000);
+  assert.equal(await listed(context), 'ready: primary standby standby');
+});

@@ -1,0 +1,35 @@
+// Finds the nodes whose records no longer show what runs there, before a controller has marked them. For what users are shown. Pure.
+import { parseTimestamp } from '#model/core/time.ts';
+import { nodeStateOf, timingsOf } from '#model/nodes/defaults.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { byId, entryKindOf, keyIdsOf, validRecordsOf } from '#plan/core/entries.ts';
+
+/** A heartbeat may be this late, or its clock this far behind. */
+const toleratedMs = 25_000;
+
+/**
+ * Returns the entries without the liveness of agents whose heartbeat is overdue: a store that regains its quorum renews all leases, even
+ * those of dead machines.
+ */
+export function withoutOverdue(all: readonly ParsedEntry[], nowMs: number): ParsedEntry[] {
+  const nodes = byId(all, 'node');
+  // Agents vary the pause by a tenth.
+  const dueMs = 1100 * timingsOf(validRecordsOf(all, 'cluster')[0]).heartbeat_s + toleratedMs;
+  const reports = all.flatMap((one) => (one.ok && one.kind === 'node-report' ? { id: keyIdsOf(one).join(), ...one.entry } : []));
+  const overdue = new Set<string>();
+  // A report is no older than those that were written before it, whatever its own clock says.
+  let writtenMs = 0;
+  for (const { id, record } of reports.sort((a, b) => a.modRevision - b.modRevision)) {
+    if (nodes.get(id)?.conditions?.some(({ type }) => type === 'clock_off')) continue;
+    writtenMs = Math.max(writtenMs, parseTimestamp(record.last_heartbeat) ?? nowMs);
+    if (nowMs - writtenMs > dueMs) overdue.add(id);
+  }
+  return all.filter((one) => entryKindOf(one) !== 'liveness' || !overdue.has(keyIdsOf(one).join()));
+}
+
+/** Returns the nodes that have had an agent, and have no liveness. Empty for a user whose roles hide the nodes. */
+export function silentNodes(all: readonly ParsedEntry[]): Set<string> {
+  const liveness = byId(all, 'liveness');
+  const served = validRecordsOf(all, 'node').filter((node) => nodeStateOf(node) !== 'pending');
+  return new Set(served.flatMap(({ node_id: id }) => (liveness.has(id) ? [] : id)));
+}

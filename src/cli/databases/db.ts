@@ -61,11 +61,12 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
     });
   db.command('shell <server> [arguments...]')
     .description("run the server's client as its administrator: db shell main -- -c 'SELECT 1'")
-    .option('-d, --database <database>', 'open this database, as db list names it')
+    .option('-d, --database <database>', 'open this database, such as one that db list names')
     .runOnService(async (context, name, words, { database }) => {
       const server = (await context.ops.listDatabases()).find((one) => one.server === name);
       const engine = server && parseImage(server.image)?.engine;
-      if (!engine || (database !== undefined && !server.databases.some((one) => one.database === database)))
+      // A restored server has databases that no service has asked for.
+      if (!engine || (database !== undefined && engine.isSingle && !server.databases.some((one) => one.database === database)))
         throw new PhotonError('not_found', engine ? `${name} has no database ${database}` : `there is no database server ${name}`, {
           next: 'To list them: photoncloud-ctl db list',
         });

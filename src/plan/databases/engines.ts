@@ -62,7 +62,9 @@ const postgres: Engine = {
   start: 'exec docker-entrypoint.sh postgres',
   check: 'pg_isready -q -h 127.0.0.1 -U postgres',
   provide: providePostgres,
-  shell: '[ -z "$DATABASE" ] || export PGDATABASE="$DATABASE" PGOPTIONS="-c role=$DATABASE"; exec psql -U postgres "$@"',
+  // Only the database of an app has a role of its name.
+  shell: `[ -z "$DATABASE" ] || export PGDATABASE="$DATABASE"
+case $DATABASE in app_*) export PGOPTIONS="-c role=$DATABASE" ;; esac; exec psql -U postgres "$@"`,
   dumps: 'postgres',
 };
 

@@ -75,6 +75,16 @@ export const volumeReasons = {
     ({ node, problem }) => `its copy is on node ${node}, which ${problem}; the other members continue`,
     'bring the node back, or add a node on which the member is rebuilt',
   ),
+  no_spare_member: row(
+    { ready: 'number', members: 'number' },
+    ({ ready, members }) => `it survives no further loss; ready members: ${ready} of ${members}`,
+    ({ service }) => `bring back or repair the other members; for their state: photoncloud-ctl why ${service}`,
+  ),
+  dump_member_absent: row(
+    { service: 'text', node: 'text' },
+    ({ service, node }) => `no backup of ${service}/0 is made while its member on node ${node} is down`,
+    'bring the node back, or add a node on which the member is rebuilt',
+  ),
   /** `volume`: the service and slot. */
   member_lost: row(
     { node: 'text', volume: 'text' },

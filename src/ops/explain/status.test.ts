@@ -11,7 +11,8 @@ const time = '2026-12-01T00:00:00Z';
 const nodes = ['n0', 'n1', 'n2'];
 
 async function beat(context: TestOpContext, ids: readonly string[], behindMs = 0): Promise<void> {
-  for (const id of ids) await putAs(context, keyOf('demo', 'node-report', id), { last_heartbeat: timestamp(context.clock.now() - behindMs) });
+  for (const id of ids)
+    await putAs(context, keyOf('demo', 'node-report', id), { last_heartbeat: timestamp(context.clock.now() - behindMs) });
 }
 
 function putMember(context: TestOpContext, slot: number, subset: string): Promise<number> {
@@ -64,4 +65,18 @@ test('a late heartbeat, or one from a clock that is behind, is not overdue', asy
   await context.clock.advance(45_000);
   await beat(context, ['n0'], 80_000);
   assert.equal(await listed(context), 'ready: primary standby standby');
+});
+
+test('a server that lacks the member of slot 0 survives no further loss, and gets no backup', async () => {
+  const context = await start();
+  const backup = { service: 'main', slot: '0', node_id: 'n0', repository: 'demo/_/main/0', sources: ['main-data'], snapshots: [] };
+  await putAs(context, keyOf('demo', 'backup', 'main', '0'), { ...backup, created_at: time, due_at: '2026-12-02T00:00:00Z' });
+  const messages = async (): Promise<string[]> =>
+    (await ops.listProblems(context)).flatMap(({ message, subject }) => (/\/main\b/.test(subject) ? message : []));
+  assert.deepEqual(await messages(), []);
+  await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'liveness', 'n0') }]);
+  assert.deepEqual(await messages(), [
+    'it survives no further loss; ready members: 2 of 3',
+    'no backup of main/0 is made while its member on node n0 is down',
+  ]);
 });

@@ -1,5 +1,5 @@
 // Problems of nodes, services and jobs, from what controllers and agents have recorded.
-import { desiredOf, updateSettingsOf } from '#model/apps/defaults.ts';
+import { desiredOf, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
 import type { Archive, Backup, Condition, Service, ServiceInstance } from '#model/core/generated.ts';
@@ -12,6 +12,8 @@ import { archiveFindings } from '#plan/backups/archives.ts';
 import { backupFindings } from '#plan/backups/findings.ts';
 import { settingsTablesOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { silentNodes } from '#plan/nodes/silent.ts';
 import { faultsOf } from '#plan/nodes/unfit.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
@@ -88,6 +90,30 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
     if (failedUpdateOf(status)) return found;
     const failure = { reason: `rollout_${rollout.state}`, message: rollout.message ?? rollout.revision, since: rollout.deadline };
     return [...found, clusterProblemOf(subject, failure, about)];
+  });
+}
+
+/** Finds what the absent members of a replicated service cost it. One that restarts in a rollout is not absent. */
+export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
+  const services = validRecordsOf(all, 'service').filter((one) => replicatedVolumeOf(one.run) && replicasOf(one) > 0);
+  if (services.length === 0) return [];
+  const [silent, statuses, backups] = [silentNodes(all), byId(all, 'service-status'), byId(all, 'backup')];
+  const instancesOf = Map.groupBy(validRecordsOf(all, 'instance'), ({ service }) => service);
+  return services.flatMap((record) => {
+    const [{ name: service, stack }, members] = [record, replicasOf(record)];
+    const instances = instancesOf.get(service) ?? [];
+    const ready = instances.filter(({ node_id: id, state }) => state === 'ready' && !silent.has(id));
+    const absent = [
+      ...instances.filter(({ node_id: id, reason_code: code }) => silent.has(id) || code === 'node_lost'),
+      ...(statuses.get(service)?.blocked.filter(({ reason }) => reason === 'member_absent') ?? []),
+    ].filter(({ slot }) => !ready.some((one) => one.slot === slot));
+    const found: ClusterProblem[] = [];
+    if (absent.length > 0 && ready.length > 0 && ready.length - 1 <= members / 2)
+      found.push(clusterProblemOf(`service/${service}`, explain('no_spare_member', { ready: ready.length, members }), { service }));
+    const backup = backups.get(`${service}/0`);
+    if (backup?.due_at !== undefined && absent.some(({ slot }) => slot === 0))
+      found.push(clusterProblemOf(`backup/${service}/0`, explain('dump_member_absent', { service, node: backup.node_id })));
+    return found.map((one) => ({ ...one, ...(stack !== undefined && { stack }) }));
   });
 }
 

@@ -43,7 +43,13 @@ function withStatus(view: View, { nodes, services }: ClusterStatus): View {
 }
 
 /** Renders records as a table; lists the other kinds that it shows. `status`: knows better which agents are silent. */
-export async function renderRecords(context: Context, kind: Kind, records: readonly TableRecord[], wide: boolean, status?: ClusterStatus): Promise<string> {
+export async function renderRecords(
+  context: Context,
+  kind: Kind,
+  records: readonly TableRecord[],
+  wide: boolean,
+  status?: ClusterStatus,
+): Promise<string> {
   const others = await Promise.all((shownKinds[kind] ?? []).map((other) => context.ops.listRecords({ kind: other })));
   const view = viewOf(context.clock.now(), others.flat());
   const { header, rows } = recordTable(kind, records, status ? withStatus(view, status) : view, wide);

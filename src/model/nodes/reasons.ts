@@ -59,7 +59,7 @@ export const nodeReasons = {
       if (instance === undefined) return `the agent of node ${node} lost its lease`;
       return afterS === undefined
         ? `${instance} is on node ${node}, whose agent lost its lease; it is replaced if the node counts as failed`
-        : `${instance} is on node ${node}, which is lost; it is replaced once the node has been lost for ${afterS} s (disconnect.replace_after_s), or at once if you delete it`;
+        : `${instance} is on node ${node}, which is lost; if another node fits, it is replaced once the node has been lost for ${afterS} s (disconnect.replace_after_s), or at once if you delete it`;
     },
     'check the machine, its network and its agent; if the agent returns in time, nothing is replaced',
     'critical',

@@ -259,7 +259,8 @@ function membersOf({ run }: Service, instances: ServiceInstance[], silent: Reado
     .sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0))
     .map((one): ListedMember => {
       const ids = { instance_id: one.instance_id, node_id: one.node_id };
-      if (silent.has(one.node_id) || one.reason_code === 'node_lost') return { ...ids, state: 'unknown', note: 'its agent does not report' };
+      if (silent.has(one.node_id) || one.reason_code === 'node_lost')
+        return { ...ids, state: 'unknown', note: 'its agent does not report' };
       const [role, note] = [subsetOf(one), one.state === 'ready' ? one.health_note : undefined];
       return { ...ids, state: one.state, ...(role && { role }), ...(note && { note }) };
     });

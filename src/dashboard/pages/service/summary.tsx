@@ -41,7 +41,9 @@ export function Summary({ service }: OfService) {
               cell: ({ instance_id: id }) => <Link href={`/services/${service.name}/logs?instance=${id}`}>{id}</Link>,
             },
             { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
-            ...(service.subsets || instances.data?.some((one) => one.health_note) ? [{ title: 'Role', cell: (one: Instance) => <Role {...one} /> }] : []),
+            ...(service.subsets || instances.data?.some((one) => one.health_note)
+              ? [{ title: 'Role', cell: (one: Instance) => <Role {...one} /> }]
+              : []),
             { title: 'Node', kind: 'detail', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
             {
               title: 'Address',

@@ -203,4 +203,14 @@ test('replicated data is listed unless a ready majority remains without any one 
   assert.deepEqual(noted('accepts writes'), []);
   cluster.die('c');
   assert.deepEqual(pointsOf(cluster), ['data: db would have no majority of its members; ready: 2 of 3']);
+  assert.match(singlePointsOf(cluster.snapshot(), { value: three }, [])[0]?.advice ?? '', /^bring back c\. /);
+});
+
+test('while a machine is off, the advice is to bring it back', () => {
+  const cluster = redundant();
+  const { node_id: off } = cluster.instances('web')[0] ?? assert.fail();
+  cluster.die(off);
+  const points = singlePointsOf(cluster.snapshot(), { value: ['a', 'b', 'c'].map((id) => voter(id, id !== off)) }, []);
+  const advice = points.flatMap((one) => (one.part === 'ingress' ? [] : `${one.part}: ${one.advice.split(';')[0]}`));
+  assert.deepEqual(advice, [`store: bring back ${off}`, `replicas: bring back ${off}`]);
 });

@@ -73,7 +73,12 @@ function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   );
   if (healthy.length > 0 && needed.length === 0) return [];
   const message = `the store has no quorum without ${needed.join(' or ') || 'its members'}; healthy members: ${healthy.length} of ${all.length}`;
-  return [{ part: 'store', message, advice: 'repair or add members, until three machines have a healthy one: docs/control-plane.md' }];
+  const down = all.flatMap(({ hosts, isHealthy }) => (isHealthy ? [] : hosts.slice(0, 1)));
+  const advice =
+    all.length >= 3 && down.length > 0
+      ? `bring back ${down.join(' and ')}; for a machine that is lost for good: docs/control-plane.md`
+      : 'repair or add members, until three machines have a healthy one: docs/control-plane.md';
+  return [{ part: 'store', message, advice }];
 }
 
 function controllerPoints({ controllers, masterKeys }: ClusterTables): SinglePoint[] {
@@ -158,16 +163,32 @@ function portPoints(services: readonly Service[]): SinglePoint[] {
   return listing('address', what, names, 'give them routes instead: docs/routes.md');
 }
 
+/** Returns the advice for a service that only lacks nodes whose agent is absent; undefined for any other. */
+function adviceOnAbsent({ instances, liveness, volumes }: ClusterTables, service: Service): string | undefined {
+  const records = [...(instances.get(service.name)?.values() ?? []), ...(volumes.get(service.name)?.values() ?? [])];
+  const absent = new Set(records.flatMap(({ record: { node_id: id } }) => (liveness.has(id) ? [] : id)));
+  return absent.size > 0 && (isGlobal(service) || replicasOf(service) > 1) ? `bring back ${[...absent].sort().join(' and ')}` : undefined;
+}
+
 function replicaPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
+  const usual = 'run them on two machines, such as with replicas: 2 and placement.max_per_node: 1';
   const alone = services.flatMap((service) => {
     if (service.kind === 'job' || (!isGlobal(service) && replicasOf(service) === 0)) return [];
     const instances = [...(tables.instances.get(service.name)?.values() ?? [])];
     const hasEnded = instances.every(({ record }) => record.state === 'completed') && (instances.length > 0 || !service.run);
     const nodes = readyInstancesOf(tables, service.name).map(({ node_id: id }) => id);
-    return hasEnded || isSpread(tables, nodes) ? [] : named(service.name, nodes);
+    return hasEnded || isSpread(tables, nodes)
+      ? []
+      : { name: named(service.name, nodes), advice: adviceOnAbsent(tables, service) ?? usual };
   });
-  const advice = 'run them on two machines, such as with replicas: 2 and placement.max_per_node: 1';
-  return listing('replicas', 'these services have no ready instance on a second machine', alone, advice);
+  return [...Map.groupBy(alone, ({ advice }) => advice)].flatMap(([advice, own]) =>
+    listing(
+      'replicas',
+      'these services have no ready instance on a second machine',
+      own.map(({ name }) => name),
+      advice,
+    ),
+  );
 }
 
 /** A record of a volume stays after its service has stopped using it. */
@@ -197,10 +218,8 @@ function memberPoints(tables: ClusterTables, services: readonly Service[]): Sing
       .map(({ message }): SinglePoint => ({ part: 'data', message: `${name}: ${message}`, advice: `photoncloud-ctl why ${name}` }));
     if (fewest > replicas / 2) return risks;
     const message = `${name} would have no majority of its members; ready: ${machines.length} of ${replicas}`;
-    return [
-      { part: 'data', message, advice: `each member needs a machine of its own. For their state: photoncloud-ctl why ${name}` },
-      ...risks,
-    ];
+    const first = adviceOnAbsent(tables, service) ?? 'each member must be ready, on a machine of its own';
+    return [{ part: 'data', message, advice: `${first}. For the state of the members: photoncloud-ctl why ${name}` }, ...risks];
   });
 }
 

@@ -7,6 +7,7 @@ import type { Trouble } from '#plan/core/finding.ts';
 import { spaceTroubles } from '#plan/explain/doctor/store.ts';
 import { backupProblems } from '#plan/install/recovery/cluster-backups.ts';
 import { floatingProblemOf, floatingStateOf } from '#plan/ingress/floating-address.ts';
+import { silentNodes } from '#plan/nodes/silent.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { parseStoreMemory, trustStore } from '#plan/store/store-trust.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
@@ -51,7 +52,9 @@ function withoutController({ access, all }: ProblemFacts): string[] {
   const served = new Set(validRecordsOf(all, 'controller').flatMap(({ api }) => api.map(hostOf)));
   const members = new Set(access?.peerUrls.map(hostOf));
   if (members.isDisjointFrom(served)) return [];
-  return validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (members.has(ip) && !served.has(ip) ? id : []));
+  // A machine that is off has a problem of its own.
+  const silent = silentNodes(all);
+  return validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (members.has(ip) && !served.has(ip) && !silent.has(id) ? id : []));
 }
 
 /** Finds the problems of the CA, and of the certificates of live nodes and their services. */

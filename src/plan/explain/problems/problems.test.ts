@@ -118,6 +118,9 @@ test('an almost full store, a failed backup and a member of the store without it
     'warning cluster controller_missing',
     'warning cluster backup_failed',
   ]);
+  cluster.die('node-2');
+  const both = { ...access, peerUrls: [...access.peerUrls, `https://${first}:2380`] };
+  assert.deepEqual(lines(cluster, { access: both }), ['critical node/node-2 node_doubt', 'warning cluster backup_failed']);
 });
 
 test('a host name of the dashboard that no node serves is a problem', () => {

@@ -98,7 +98,7 @@ export function outlookText(why: Why, { instance_id: id, service, slot }: Servic
       // Without a time of its own it waits until the node counts as failed.
       return afterS === undefined
         ? undefined
-        : `${id} is replaced once the node has been lost for ${afterS} s (disconnect.replace_after_s)`;
+        : `${id} is replaced once the node has been lost for ${afterS} s (disconnect.replace_after_s), if another node fits`;
     }
     case 'no_node':
       return `${id} is replaced once another node fits; none does now`;

@@ -461,7 +461,7 @@ test('a lost node shows when it counts as failed, and what follows', () => {
 test('an instance on a lost node has one forecast, that of the planner', () => {
   for (const [more, fate] of [
     [{ run: { image: 'app:1', volumes: [{ source: 'data', target: '/data' }] } }, /stays there with its volume$/],
-    [{ disconnect: { replace_after_s: 600 } }, /is replaced once the node has been lost for 600 s/],
+    [{ disconnect: { replace_after_s: 600 } }, /is replaced once the node has been lost for 600 s .*, if another node fits/],
     [{ placement: { constraints: ['zone==c'] } }, /is replaced once another node fits; none does now$/],
     [{}, /is replaced on another node$/],
   ] as const) {

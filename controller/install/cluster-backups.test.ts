@@ -111,7 +111,7 @@ test('a new node or recovery key causes a backup within five minutes, which repl
     Object.assign(world, change);
     await clock.advance(5 * minuteMs);
   }
-  assert.deepEqual(kept(), ['mine.age', 'prod-2026-01-01T000000', 'prod-2026-01-02T001500']);
+  assert.deepEqual(kept(), ['mine.age', 'prod-2026-01-01T000000', 'prod-2026-01-02T001005']);
 });
 
 test('a target gets the backup at once, and within a minute after a change; doctor passes only then', async (t) => {
@@ -190,4 +190,12 @@ test('without a recovery key nothing is written, and different keys are reported
   assert.deepEqual([written, record().backup], [[], undefined]);
   const both = ['age1a', 'age1b'].map((recipient) => ({ ...record(), backup: { recipient } }));
   assert.equal(backupProblems(both, 0)[0]?.code, 'recovery_keys_differ');
+});
+
+test('a new recovery key gets a backup without the usual pause, so that the controllers agree on it', async (t) => {
+  const { clock, world, written } = createBed(t);
+  await clock.advance(minuteMs);
+  world.recipient = 'age1b';
+  await clock.advance(minuteMs);
+  assert.equal(written.length, 2);
 });

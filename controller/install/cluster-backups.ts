@@ -63,9 +63,11 @@ export function startBackups(options: BackupOptions): { close(): void } {
       const status = await check(options, facts, target, closed.signal);
       options.onStatus(status);
       const pauseMs = target && !status?.failed ? withTargetMs : everyMs;
-      // A new target, or new keys for one, get a backup at once. So does the store, once it can be read.
-      for (let leftMs = facts ? pauseMs : tickMs; leftMs > 0 && sameJson(target, options.target()); leftMs -= tickMs)
+      // A new target, new keys for one, or a new recovery key get a backup at once. So does the store, once it can be read.
+      for (let leftMs = facts ? pauseMs : tickMs; leftMs > 0 && sameJson(target, options.target()); leftMs -= tickMs) {
         await options.clock.sleep(tickMs, closed.signal);
+        if (status?.recipient !== (await options.recipient().catch(() => status?.recipient))) break;
+      }
     }
   };
   // The loop ends only when its sleep is aborted.

@@ -38,7 +38,8 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       const written = await context.ops.createDatabaseServer({ image, name, stack, resources, volume, replicas });
       printWritten(context, written);
       const code = await finishWrite(context, written, wait);
-      if (replicas && code === exitCodes.done)
+      // Until its members are ready, the server would be on the list itself.
+      if (replicas && wait !== undefined && code === exitCodes.done)
         progressContext(context).terminal.out(describeSinglePoints(await context.ops.listSinglePoints()));
       return code;
     });

@@ -145,3 +145,12 @@ test('a host name of the dashboard that no node serves is a problem', () => {
   rounds(cluster);
   assert.doesNotMatch(lines(cluster).join(), /dashboard_unserved/);
 });
+
+test('members that wait while their image is built are no problem', () => {
+  const cluster = running();
+  const since = timestamp(cluster.nowMs);
+  const waits = { slot: 1, since, ...explain('member_waits', { problem: 'the new revision' }) };
+  const blocked = [waits, { since, ...explain('image_building', {}) }];
+  cluster.put('service-status', { ...(cluster.status('shop-web') ?? assert.fail()), blocked }, 'shop-web');
+  assert.deepEqual(lines(cluster), ['notice service/shop-web image_building']);
+});

@@ -83,7 +83,8 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
     for (const one of leftNodesOf(status))
       if (facts.nowMs - (parseTimestamp(one.since) ?? 0) < leftShownMs)
         found.push(clusterProblemOf(`${subject} slot ${one.slot}`, one, about));
-    for (const one of blocked)
+    const isBuilding = [...conditions.map(({ type }) => type), ...blocked.map(({ reason }) => reason)].includes('image_building');
+    for (const one of blocked.filter(({ reason }) => !isBuilding || reason !== 'member_waits'))
       if (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason))
         found.push(clusterProblemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));
     if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return found;

@@ -466,7 +466,7 @@ test('a restore that cannot succeed is refused, and writes nothing', async () =>
   ] as const)
     await assertRefused(context, restore(more), message);
   await assertRefused(context, () => ops.restoreBackup(context, { slots: server, isMachineOff: true }), /its last dump lacks writes/);
-  await assert.rejects(restore({ as: server }), { code: 'already_exists' });
+  await assert.rejects(restore({ as: server }), { code: 'already_exists', next: /volume delete/ });
   await edit(context, server, { run: { ...(await read(context, server)).run, image: 'postgres:16' } });
   await assertRefused(context, restore({}), /it ran postgres:17 at that time/);
 });

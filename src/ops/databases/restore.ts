@@ -75,7 +75,7 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
     if (tables.services.has(name) || tables.volumes.has(name))
       throw new PhotonError('already_exists', 'exists already, or has left data', {
         where: `service/${name}`,
-        next: 'Choose another name',
+        next: 'Choose another name, or delete the service and then its data: photoncloud-ctl volume delete',
       });
     // The move is planned before the server is written.
     const record = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources)?.service;

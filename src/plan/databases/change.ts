@@ -85,7 +85,9 @@ export function explainChange(change: DatabaseChange): Explained {
   const { message: progress = 'waiting for a controller', outcome, problem = '', service } = change;
   const work = workOf(change);
   if (outcome === undefined) return explain('database_changing', { service, work, progress });
-  return outcome === 'done' ? explain('database_changed', { service, work }) : explain('database_change_failed', { service, problem });
+  return outcome === 'done'
+    ? explain('database_changed', { service: change.restore?.from ?? service, work })
+    : explain('database_change_failed', { service, problem });
 }
 
 const outcomeShownMs = 86_400_000;

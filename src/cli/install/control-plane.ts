@@ -21,15 +21,15 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
     .option('--no-ingress', 'do not give these machines the role ingress')
     .option('-y, --yes', 'install missing packages without asking', false)
     .runDirect(async (context, machines, options) =>
-      printMembers(context, await (await load()).addMembers({ ...context, env }, machines, options)),
+      showChange(context, (await load()).addMembers({ ...context, env }, machines, options)),
     );
   overSsh('remove', "remove a machine from the control plane, and delete the CA's keys there; it stays a node")
     .argument('<machine>', 'address, node id or SSH destination')
     .runDirect(async (context, machine, options) =>
-      printMembers(context, await (await load()).removeMachine({ ...context, env }, machine, options)),
+      showChange(context, (await load()).removeMachine({ ...context, env }, machine, options)),
     );
   overSsh('sync', 'give all members the current CA and certificates, after cert rotate-ca').runDirect(async (context, options) =>
-    printMembers(context, await (await load()).addMembers({ ...context, env }, [], options)),
+    showChange(context, (await load()).addMembers({ ...context, env }, [], options)),
   );
   parent
     .command('list')
@@ -39,6 +39,17 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
     .command('step', { hidden: true })
     .description('run one step on this machine as root, for the other commands')
     .runDirect(async (context) => (await import('#install/control-plane/steps.ts')).serveStep(context, host, await stdin()));
+}
+
+/** Prints the members after a change, or how to continue an interrupted one. Returns the exit code. */
+export async function showChange(context: DirectContext, change: Promise<ControlPlane | undefined>): Promise<number> {
+  try {
+    return printMembers(context, await change);
+  } catch (thrown) {
+    if (!context.signal.aborted) throw thrown;
+    context.terminal.err('interrupted. To continue, run the same command again\n');
+    return exitCodes.interrupted;
+  }
 }
 
 /** Prints the members, and returns the exit code. `plane` is undefined after a failed check, which the operator has seen. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/core/generated.ts';
+import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTime } from '#ops/access/audit.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
@@ -10,6 +10,7 @@ import { readRecords } from '#ops/store/read.ts';
 import { collect, opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
 import { putArchive, withController } from '#ops/testing/databases.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
+import { explainChange } from '#plan/databases/change.ts';
 import { jobNameOf, newServer, sqlNameOf } from '#plan/databases/records.ts';
 
 const time = '2026-12-01T00:00:00Z';
@@ -469,6 +470,11 @@ test('a restore that cannot succeed is refused, and writes nothing', async () =>
   await assert.rejects(restore({ as: server }), { code: 'already_exists', next: /volume delete/ });
   await edit(context, server, { run: { ...(await read(context, server)).run, image: 'postgres:16' } });
   await assertRefused(context, restore({}), /it ran postgres:17 at that time/);
+});
+
+test('a restore into a new server is described as one of its source', () => {
+  const change = { service: 'old', since: time, outcome: 'done', restore: { from: server, at: time } } as DatabaseChange;
+  assert.equal(explainChange(change).message, `the restore to ${time} of main has succeeded`);
 });
 
 test('a duration before now may be in words', () => {

@@ -229,7 +229,8 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
     const usual = service.stopped ? 'stopped' : isUnknown ? 'unknown' : !isReady ? 'not ready' : isDegraded ? 'degraded' : 'ready';
     const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
     const problem = change && changeFailure(change, context.clock.now())?.message;
-    const text = change && describeChange(change, context.clock.now());
+    const adding = replicatedVolumeOf(service.run) && !members ? `it gets replicas; see: photoncloud-ctl why ${service.name}` : undefined;
+    const text = adding ?? (change && describeChange(change, context.clock.now()));
     const databases = databasesOn(service, services).map((one) => ({
       database: sqlNameOf(one),
       job: jobNameOf(one),

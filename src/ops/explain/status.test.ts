@@ -80,3 +80,9 @@ test('a server that lacks the member of slot 0 survives no further loss, and get
     'no backup of main/0 is made while its member on node n0 is down',
   ]);
 });
+
+test('a single server whose replicas have not started yet is listed as getting them', async () => {
+  const context = await start();
+  for (const id of ['main-1', 'main-2']) await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'instance', 'main', id) }]);
+  assert.match((await ops.listDatabases(context))[0]?.change ?? '', /^it gets replicas/);
+});

@@ -138,6 +138,7 @@ test('a single server keeps its data and parameters, accepts writes alone, and b
   await allReady();
   assert.equal(await sql(2, 'SHOW max_connections'), '157');
   assert.equal(await isReady(1), 'note: lag up to 1 MiB');
+  assert.equal(await sql(0, "SELECT split_part(split_part(pg_read_file('/proc/self/stat', 0, 500), ') ', 2), ' ', 17)"), '19', 'niceness');
   await Promise.all(
     [1, 2].map((slot) =>
       docker(['exec', nameOf(slot), 'sh', '-c', 'kill -STOP $(grep -l walreceiver /proc/[0-9]*/cmdline | cut -d/ -f3 | grep -vx $$) || :']),
@@ -145,6 +146,8 @@ test('a single server keeps its data and parameters, accepts writes alone, and b
   );
   await waitFor('the loss of both standbys', async () => (await sql(0, 'SHOW synchronous_standby_names')) === '*');
   assert.equal(await write(0), false);
+  assert.equal(await isReady(0), 'note: commits wait for a standby');
+  await waitFor('the check of a standby to fail', () => assert.rejects(isReady(1), { stdout: /does not stream/ }).then(() => true));
   await Promise.all([1, 2].map((slot) => docker(['exec', nameOf(slot), 'sh', '-c', 'kill -CONT -1'])));
   await allReady();
 });
@@ -197,6 +200,22 @@ test('a primary that is cut off acknowledges no write, and returns as a standby'
   await docker(['network', 'connect', `--alias=${partHost('main', previous)}`, id, nameOf(previous)]);
   await allReady();
   assert.notEqual(await primaryAmong(), previous);
+});
+
+test('a member whose etcd is killed while it waits for a majority starts it again', async () => {
+  const kill = 'kill -KILL $(grep -lx etcd /proc/[0-9]*/comm | cut -d/ -f3)';
+  const [gone = 0, ...others] = slots;
+  await remove(gone);
+  await Promise.all(others.map((slot) => docker(['kill', nameOf(slot)])));
+  // Alone, a member waits for a majority.
+  const [first = 0, second = 0] = others;
+  await docker(['start', nameOf(first)]);
+  await waitFor('its etcd', () => docker(['exec', nameOf(first), 'sh', '-ec', kill]).then(() => true));
+  await docker(['start', nameOf(second)]);
+  await waitFor('a majority', () => docker(['exec', nameOf(first), 'etcdctl', 'put', 'probe', '1']));
+  await start(gone);
+  await allReady();
+  await primaryAmong();
 });
 
 test('a primary that has lost its disk replaces its member of etcd, and clones its successor', async () => {

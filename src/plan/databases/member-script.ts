@@ -58,6 +58,13 @@ if [int(part) for part in version.split('.')[:3]] < [3, 0, 3]:
 from patroni.__main__ import main
 main()`;
 
+/** Clones a member. The data directory appears only once it is on the disk: a torn one might start, and become the primary. */
+const clone = `for word; do case $word in --connstring=*) from=\${word#*=} ;; --datadir=*) to=\${word#*=} ;; esac; done
+rm -rf "$to.new"
+pg_basebackup --no-password --checkpoint=fast --dbname="$from" --pgdata="$to.new"
+mv -T "$to.new" "$to"
+sync "$to/.."`;
+
 const common = String.raw`import glob, http.client, json, os, pwd, re, shutil, signal, subprocess, sys, time
 
 HOSTS = os.environ['MEMBER_HOSTS'].split()
@@ -217,6 +224,8 @@ def join():
         pause()
         primary, status = find_peer()
         if not primary:
+            # The cause of its exit may have passed, and no primary may come without its vote.
+            if os.path.isdir(f'{ROOT}/etcd/member/wal'): return start_etcd()
             say('waiting for a primary to clone')
             continue
         previous = own_members(primary)
@@ -256,7 +265,7 @@ def start_patroni():
         'restapi': {'listen': '0.0.0.0:${memberPorts.patroni}', 'connect_address': f'{HOST}:${memberPorts.patroni}'},
         'postgresql': {
             'listen': '0.0.0.0:5432', 'connect_address': f'{HOST}:5432', 'data_dir': DATA, 'pgpass': '/tmp/pgpass',
-            'basebackup': {'checkpoint': 'fast'},
+            'create_replica_methods': ['clone'], 'clone': {'command': ${JSON.stringify(`sh -ec '${clone}' clone`)}},
         },
         'watchdog': {'mode': 'off'},
     }))
@@ -292,10 +301,16 @@ def clone_if_too_far_behind(segment):
         print('cloning the primary again: it no longer has the WAL that this standby needs', flush=True)
         patroni(LOCAL, '/reinitialize', 'POST', {'force': True})
 
+def lower_priority():
+    # Busy queries share the limit of the container with Patroni and etcd, which must renew the lock in time.
+    try: os.setpriority(os.PRIO_PROCESS, int(read(f'{DATA}/postmaster.pid').split()[0]), 19)
+    except (OSError, ValueError, IndexError): pass
+
 def watch():
     segment, checked = None, time.monotonic()
     while True:
         pause()
+        lower_priority()
         if not os.path.exists('${memberFiles.caughtUp}') and has_caught_up(): write('${memberFiles.caughtUp}', '')
         if time.monotonic() - checked < 15: continue
         before, segment, checked = segment, awaited_segment(), time.monotonic()
@@ -325,7 +340,6 @@ try:
     elif os.path.isdir(f'{ROOT}/etcd/member/wal'): start_etcd()
     else: join()
     await_quorum()
-    # A clone gets this file last.
     if not os.path.exists(f'{DATA}/global/pg_control'):
         await_primary()
         shutil.rmtree(DATA, ignore_errors=True)
@@ -346,7 +360,10 @@ export const memberScript = common + start + run;
 export const memberCheck = `[ -e ${memberFiles.caughtUp} ] || { echo 'it is starting, or has not caught up with a primary'; exit 1; }
 ask() { PATH=/usr/lib/postgresql/$PG_MAJOR/bin:$PATH psql -XAt -U postgres -c "$1"; }
 lag=$(ask "SELECT 'lag up to ' || (4 ^ ceil(log(4, greatest((latest_end_lsn - pg_last_wal_replay_lsn()) / 2 ^ 20, 1)::numeric)))::bigint || ' MiB'
-  FROM pg_stat_wal_receiver WHERE status = 'streaming' UNION ALL SELECT 'accepts writes' WHERE NOT pg_is_in_recovery()") || exit 1
+  FROM pg_stat_wal_receiver, CAST(current_setting('wal_receiver_timeout') AS interval) patience
+  WHERE status = 'streaming' AND (patience = '0' OR now() - last_msg_receipt_time < 2 * patience)
+  UNION ALL SELECT CASE WHEN current_setting('synchronous_standby_names') = '' OR EXISTS (SELECT FROM pg_stat_replication
+    WHERE sync_state IN ('sync', 'quorum')) THEN 'accepts writes' ELSE 'commits wait for a standby' END WHERE NOT pg_is_in_recovery()") || exit 1
 [ "$lag" ] || { echo 'it does not stream from a primary'; exit 1; }
 risk=$(ask "SELECT 'synchronous_commit is off' WHERE current_setting('synchronous_commit') IN ('off', 'local')
   OR EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) one WHERE one ~* '^synchronous_commit=(off|local|false|no|0)$')") || exit 1

@@ -24,6 +24,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { listTable } from '#platform/system/packet-filter.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
+import { readStorePlace } from '#agent/store/persisted-state.ts';
 import { dockerClient } from './client.ts';
 import { labelNames, resolvConfTarget } from './container-spec.ts';
 import { engineError } from '#agent/drivers/docker/api/errors.ts';
@@ -232,10 +233,11 @@ async function asOtherUser<T>(work: () => Promise<T>): Promise<T> {
 }
 
 /** Returns the members of the store and the DNS servers that are on other machines, and that this machine reaches. */
-async function reachableHosts({ cluster }: AgentConfig): Promise<Target[]> {
+async function reachableHosts({ cluster, data_dir: dir }: AgentConfig): Promise<Target[]> {
+  const endpoints = await readStorePlace(diskFiles, pathsOf(dir), cluster.endpoints);
   const files = await Promise.all(['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map((path) => diskFiles.read(path)));
   const servers = [...files.join('\n').matchAll(/^nameserver\s+([\d.]+)(?:\s|$)/gm)];
-  const urls = new Set([...cluster.endpoints, ...servers.map(([, host]) => `dns://${host}:53`)]);
+  const urls = new Set([...endpoints, ...servers.map(([, host]) => `dns://${host}:53`)]);
   const reached = [...urls].map(async (url): Promise<Target[]> => {
     const { hostname, port } = new URL(url);
     const target = { host: (await lookup(hostname, 4)).address, port: Number(port) };

@@ -8,6 +8,7 @@ import { urlToHttpOptions } from 'node:url';
 import { isUntrusted, unreachable } from '#api/client.ts';
 import { type ApiError, mediaTypes } from '#api/people-protocol.ts';
 import { errorCodes, PhotonError } from '#model/core/errors.ts';
+import { installPorts } from '#model/install/installation.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { AccessRequest } from '#plan/grants/request.ts';
 import { openResponse, readBody } from '#platform/net/http-request.ts';
@@ -34,7 +35,8 @@ export interface ApiRequest {
 export class NoAnswer extends PhotonError {
   constructor(url: string, cause: unknown) {
     const { message, next = 'Check that a controller runs there, and that no firewall blocks this port' } = unreachable(url, cause);
-    super('api_unreachable', message, { where: url, next, cause });
+    const port = URL.parse(url)?.port === '' ? `. The address has no port: controllers listen at ${installPorts.controller}` : '';
+    super('api_unreachable', message, { where: url, next: next + port, cause });
   }
 }
 

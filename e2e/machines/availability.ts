@@ -155,7 +155,10 @@ export async function openShop(name: string): Promise<Shop> {
   const healed = async (): Promise<void> => {
     const { ctl, redundant } = operatorOn(first);
     await redundant();
-    await waitFor('no single point of failure', () => ctl('doctor', 'availability'));
+    await waitFor('no single point of failure', async () => {
+      const findings = await ctl('doctor', 'availability');
+      return findings.startsWith('PASS') || assert.fail(findings);
+    });
     await settledHolder(cluster.admin, 2);
   };
   try {

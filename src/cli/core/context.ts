@@ -40,9 +40,14 @@ export interface DirectContext extends InstallContext, StoreContext, AgentsConte
 /** Limits the duration of each call. Watches have no limit. */
 export function limitStore(store: Store, endpoints: readonly string[], timeoutMs: number, clock: Clock): Store {
   const where = endpoints.join(', ');
+  const hint =
+    endpoints.length > 1
+      ? 'Most of its members must run. To see which ones do: photoncloud-ctl control-plane list'
+      : 'Check that the store runs and that --endpoints names it';
+  const silence = (): PhotonError => new PhotonError('store_timeout', `the store did not answer within ${timeoutMs / 1000} s`, { where, next: hint });
   const limited = async <T>(call: Promise<T>): Promise<T> => {
     const { promise, reject } = Promise.withResolvers<never>();
-    const timer = clock.after(timeoutMs, () => reject(unreachable(where, `did not answer within ${timeoutMs / 1000} s`)));
+    const timer = clock.after(timeoutMs, () => reject(silence()));
     try {
       return await Promise.race([call, promise]);
     } catch (thrown) {
@@ -69,8 +74,3 @@ export function limitStore(store: Store, endpoints: readonly string[], timeoutMs
   };
 }
 
-const hint = 'Check that the store runs and that --endpoints names it';
-
-function unreachable(where: string, message: string): PhotonError {
-  return new PhotonError('store_timeout', `the store ${message}`, { where, next: hint });
-}

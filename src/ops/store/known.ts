@@ -27,5 +27,6 @@ function unknownFrom(thrown: unknown): Unknown {
   return {
     unknown: `${place}${message}`,
     next: next ?? (expected === undefined ? 'fix the cause, then run the command again' : `expected: ${expected}`),
+    ...((error.code === 'store_timeout' || error.code === 'store_unreachable') && { isOutage: true }),
   };
 }

@@ -19,6 +19,8 @@ export interface Unknown {
   unknown: string;
   /** How to find out. */
   next: string;
+  /** The store does not answer, which is a fault of its own. */
+  isOutage?: boolean;
 }
 
 /** A fact, or why it is unknown. */

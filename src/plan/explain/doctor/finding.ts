@@ -16,9 +16,9 @@ export function fail(reason: Reason, about?: Partial<About>): Trouble {
   return { ...troubleOf(reason, about), result: 'fail' };
 }
 
-/** Returns the warning for a check whose facts could not be read. */
-export function notChecked({ unknown, next }: Unknown): Trouble {
-  return { result: 'warn', message: `not checked: ${unknown}`, advice: next };
+/** Returns the warning for a check whose facts could not be read; a failure if the store does not answer. */
+export function notChecked({ isOutage, next, unknown }: Unknown): Trouble {
+  return { result: isOutage ? 'fail' : 'warn', message: `not checked: ${unknown}`, advice: next };
 }
 
 /** Returns the findings of a check: its distinct problems, or else one line that it passed. Empty if there was nothing to check. */

@@ -114,3 +114,27 @@ test('a restored backup replaces the data of all members', async () => {
   await on.redundant();
   await on.assertNoWriteIsLost(writer);
 });
+
+test('a standby whose slot is released clones the primary again', async () => {
+  const { members = [] } = await on.server();
+  const slot = members.findIndex(({ role }) => role === 'standby');
+  await on.ctl('volume', 'release', `main/${slot}`);
+  await waitFor('its end', async () => (await on.server()).members?.every(({ instance_id: id }) => id !== members[slot]?.instance_id));
+  await on.redundant();
+});
+
+test('after the loss of two members, the third continues once the others are released, and they return as standbys', async () => {
+  const all = await nodes();
+  const lost = all.filter((node) => node !== 'node-1').slice(-2);
+  await onAll(lost.map(machineOf), (machine) => machine.cutPower());
+  await failNodes(cluster, cluster.admin.ctl, lost);
+  await on.ctl('volume', 'release', ...lost.map((node) => `main/${all.indexOf(node)}`));
+  await waitFor('a member on the spare node', async () =>
+    (await on.server()).members?.some(({ node_id: node, role }) => role === 'standby' && !all.includes(node)),
+  );
+  await waitFor('a write', () => on.sql('CREATE TABLE IF NOT EXISTS later AS SELECT 7').then(() => true));
+  await onAll(lost.map(machineOf), (machine) => machine.boot());
+  await on.redundant();
+  await on.assertNoWriteIsLost(writer);
+  assert.equal(await on.sql('TABLE later'), '7');
+});

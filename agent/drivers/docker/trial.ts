@@ -24,7 +24,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { listTable } from '#platform/system/packet-filter.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
-import { readStorePlace } from '#agent/store/persisted-state.ts';
+import { savedEndpoints } from '#store/endpoint-discovery.ts';
 import { dockerClient } from './client.ts';
 import { labelNames, resolvConfTarget } from './container-spec.ts';
 import { engineError } from '#agent/drivers/docker/api/errors.ts';
@@ -234,7 +234,7 @@ async function asOtherUser<T>(work: () => Promise<T>): Promise<T> {
 
 /** Returns the members of the store and the DNS servers that are on other machines, and that this machine reaches. */
 async function reachableHosts({ cluster, data_dir: dir }: AgentConfig): Promise<Target[]> {
-  const endpoints = await readStorePlace(diskFiles, pathsOf(dir), cluster.endpoints);
+  const endpoints = savedEndpoints(parseJsonObject((await diskFiles.read(pathsOf(dir).storePlace)) ?? ''), cluster.endpoints);
   const files = await Promise.all(['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'].map((path) => diskFiles.read(path)));
   const servers = [...files.join('\n').matchAll(/^nameserver\s+([\d.]+)(?:\s|$)/gm)];
   const urls = new Set([...endpoints, ...servers.map(([, host]) => `dns://${host}:53`)]);

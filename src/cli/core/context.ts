@@ -44,7 +44,8 @@ export function limitStore(store: Store, endpoints: readonly string[], timeoutMs
     endpoints.length > 1
       ? 'Most of its members must run. To see which ones do: photoncloud-ctl control-plane list'
       : 'Check that the store runs and that --endpoints names it';
-  const silence = (): PhotonError => new PhotonError('store_timeout', `the store did not answer within ${timeoutMs / 1000} s`, { where, next: hint });
+  const silence = (): PhotonError =>
+    new PhotonError('store_timeout', `the store did not answer within ${timeoutMs / 1000} s`, { where, next: hint });
   const limited = async <T>(call: Promise<T>): Promise<T> => {
     const { promise, reject } = Promise.withResolvers<never>();
     const timer = clock.after(timeoutMs, () => reject(silence()));
@@ -73,4 +74,3 @@ export function limitStore(store: Store, endpoints: readonly string[], timeoutMs
     close: () => store.close(),
   };
 }
-

@@ -122,17 +122,16 @@ test('a restore to a time before the replicas ends with three members, whose arc
   assert.deepEqual((await on.server()).archive_problems, []);
 });
 
-test('after the loss of all machines, one new machine restores the second before a DROP TABLE', async () => {
+test('after the loss of all machines, one new machine restores a write that the archive of slot 0 lacks', async () => {
   const since = new Date().toISOString();
   await on.ctl('backup', 'run', 'main');
   await clusterBackupAfter(cluster.first, since);
-  await home.cutPower();
-  await failNodes(cluster, cluster.admin.ctl, [home.name]);
+  await on.ctl('node', 'drain', (await on.server()).members?.[0]?.node_id ?? assert.fail(), wait);
   await failedOver();
   const at = await insert('last');
   await on.sql('DROP TABLE rows');
   await archivedOn(cluster.first);
-  await onAll(cluster.machines.slice(0, 3), async (machine) => machine === home || machine.cutPower());
+  await onAll(cluster.machines.slice(0, 3), (machine) => machine.cutPower());
   const spare = cluster.machine(4);
   on = operatorOn(spare);
   const printed = await spare.must(`photoncloud-ctl install --restore ${s3.location} --machines-are-off 2>&1`, {

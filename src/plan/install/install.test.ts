@@ -67,6 +67,8 @@ test('a restore keeps the recovery key, starts all programs again, and replaces 
     [['restore_cluster', 'create_users', 'start_unit chainfire', 'start_unit controller', 'start_unit agent'], ''],
   );
   assert.match(plan({ configured: all }, allFiles, request).text, /^fail: this machine has a store/);
+  const [member] = plan({ configured: ['photoncloud-etcd'] }, {}, request).troubles;
+  assert.match(member?.advice ?? '', /uninstall; mv \/etc\/photoncloud\/etcd\.env /);
 });
 
 test('a complete installation needs no change, also if its own programs use their ports', () => {

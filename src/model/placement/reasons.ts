@@ -19,10 +19,12 @@ export const placementReasons = {
         ? 'no node fits: the cluster has none'
         : `none of ${nodes} ${nodes === 1 ? 'node' : 'nodes'} fits: ${lacks.join(', ')}`;
     },
-    (_, { faulty }) =>
-      faulty === undefined
-        ? 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports'
-        : `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`,
+    (_, { faulty, lacks }) => {
+      if (faulty !== undefined) return `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`;
+      if (lacks.length === 1 && lacks[0]?.includes('max_per_node'))
+        return 'add a node: placement.max_per_node allows no more on the present ones';
+      return 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports';
+    },
   ),
   no_matching_node: row(
     {},

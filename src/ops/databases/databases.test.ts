@@ -477,6 +477,14 @@ test('a restore into a new server is described as one of its source', () => {
   assert.equal(explainChange(change).message, `the restore to ${time} of main has succeeded`);
 });
 
+test('a stopped server gets no replicas, and the refusal says how to start it', async () => {
+  const context = await start();
+  for (const at of [1, 2, 3]) await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
+  await edit(context, server, { stopped: true });
+  const input = { image: 'postgres:17', name: server, resources, replicas: 3 };
+  await assertRefused(context, () => ops.createDatabaseServer(context, input), /Start it first: photoncloud-ctl scale main=1/);
+});
+
 test('a duration before now may be in words', () => {
   const times = ['10 minutes ago', '1 hour 30 minutes ago', '2 days ago', '1 second ago', '10m'].map((text) => -parseTime(text, 0) / 1000);
   assert.deepEqual(times, [600, 5400, 172_800, 1, 600]);

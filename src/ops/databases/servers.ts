@@ -126,7 +126,7 @@ async function replicated(context: OpContext, server: Server, replicas: number, 
     nodes < replicas &&
       `each member needs a node of its own, and the cluster has ${nodes} on which it may run. To add some: photoncloud-ctl node add`,
     change && change.outcome === undefined && explainChange(change).message,
-    stopped && 'it is stopped. Start it first',
+    stopped && `it is stopped. Start it first: photoncloud-ctl scale ${name}=${server.service.replicas ?? 1}`,
   ];
   const problem = problems.find((one) => typeof one === 'string');
   if (problem) throw new PhotonError('invalid_argument', `could not give it replicas: ${problem}; nothing was written`, { where });

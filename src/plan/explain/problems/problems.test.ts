@@ -154,3 +154,10 @@ test('members that wait while their image is built are no problem', () => {
   cluster.put('service-status', { ...(cluster.status('shop-web') ?? assert.fail()), blocked }, 'shop-web');
   assert.deepEqual(lines(cluster), ['notice service/shop-web image_building']);
 });
+
+test('if only max_per_node blocks a slot, the advice is to add a node', () => {
+  const cluster = running();
+  cluster.put('service', serviceOf('spread', { replicas: 3, placement: { max_per_node: 1 } }));
+  rounds(cluster);
+  assert.match(problemsOf(cluster)[0]?.advice ?? '', /^add a node: /);
+});

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { openShop, operatorOn, type Shop } from './availability.ts';
+import { containerOf } from './databases.ts';
 import { onAll } from './machine.ts';
 
 let shop: Shop;
@@ -34,4 +35,25 @@ test('if the primary loses its power while the store is down, writes continue', 
   await onAll(cluster.machines, (machine) => machine.must('systemctl start --no-block photoncloud-etcd'));
   assert.notEqual(await redundant(), node);
   await assertNoWriteIsLost(writer);
+});
+
+test('after the loss of two machines, the third continues with its own copy, by the commands of the guide', async () => {
+  const { cluster, writer } = shop;
+  const last = cluster.machine(3);
+  const { assertNoWriteIsLost, ctl, sql } = operatorOn(last);
+  const key = /AGE-SECRET-KEY-1\w+/.exec(await last.must('photoncloud-ctl cluster recovery-key 2>&1'))?.[0] ?? assert.fail();
+  await ctl('cluster', 'backup', '/root/prod.age');
+  await writer.writesAgain();
+  writer.stop();
+  await sql('CREATE TABLE last ()');
+  const local = `docker exec ${containerOf('main')} psql -U postgres -d app_shop -c 'TABLE last'`;
+  await waitFor('its copy to have every write', () => last.must(local));
+  await onAll(cluster.machines.slice(0, 2), (machine) => machine.cutPower());
+  const restore = 'photoncloud-ctl install --restore /root/prod.age --machines-are-off';
+  const { stderr, stdout } = await last.run(restore, { input: key });
+  assert.match(stdout + stderr, /photoncloud-ctl uninstall; mv /);
+  await last.must('photoncloud-ctl uninstall --yes; mv /etc/photoncloud/etcd.env /etc/photoncloud/etcd.env.old');
+  assert.match(await last.must(`${restore} 2>&1`, { input: key }), /may lack the last writes/);
+  await assertNoWriteIsLost(writer);
+  await sql('INSERT INTO writes VALUES (0)');
 });

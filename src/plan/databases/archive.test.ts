@@ -414,6 +414,9 @@ test('one database is restored by an order that can only read the archive', () =
 
 /** Three members, which elect the first ready one. */
 class Members extends Cluster {
+  /** The slot that was last told to begin the data. */
+  seed: number | undefined;
+
   constructor() {
     super();
     this.addNode('c', { api_port: 9102 });
@@ -425,6 +428,7 @@ class Members extends Cluster {
 
   override runAgents(): void {
     super.runAgents();
+    this.seed = this.assignments('main').find(({ is_seed: isSeed }) => isSeed)?.slot ?? this.seed;
     const ready = this.instances('main').filter((one) => one.extra_ports && one.state === 'ready' && this.tables.liveness.has(one.node_id));
     if (ready[0] && !ready.some(({ subset }) => subset)) this.put('instance', { ...ready[0], subset: 'primary' });
   }
@@ -440,8 +444,7 @@ test('while the machine of slot 0 is lost, another member gets the restored data
   assert.deepEqual(restoringSlotsOf(createContext(cluster.snapshot()), 'main'), ['1', '2']);
   assert.throws(() => cluster.restore('main', {}, { slot: 1 }), new RegExp(`node ${lost}, which has the data, does not report`));
   cluster.restore('main', {}, { slot: 1, archive: { service: 'main', slot: '1' }, is_source_off: true });
-  const seeds = cluster.assignments('main').flatMap(({ is_seed: isSeed, slot }) => (isSeed ? slot : []));
-  assert.deepEqual([cluster.change().outcome, seeds, cluster.status('main')?.ready, cluster.problems], ['done', [1], 2, []]);
+  assert.deepEqual([cluster.change().outcome, cluster.seed, cluster.status('main')?.ready, cluster.problems], ['done', 1, 2, []]);
   cluster.live(lost);
   cluster.wait(30, 3);
   assert.deepEqual([cluster.status('main')?.ready, cluster.problems], [3, []]);

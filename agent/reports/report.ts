@@ -312,6 +312,8 @@ export class Reporter {
     if (this.#sent && last.kv?.value === this.#sent.write.value && expect > this.#sent.write.expect) this.#sent.done(expect);
     const before: Partial<NodeReport> = last.record ?? {};
     const nowMs = clock.monotonic();
+    // `heartbeat_s` may have been lowered.
+    this.#heartbeatAtMs = Math.min(this.#heartbeatAtMs, nowMs + 1100 * view.heartbeatS);
     const due = nowMs >= this.#heartbeatAtMs;
     const conditions = this.#steadyConditions(view, before.conditions ?? [], nowMs);
     const next = nodeReport(view.snapshot, before, { ...view.facts, conditions }, due);

@@ -1,6 +1,7 @@
 // Three machines lose one at a time, while clients write: by its power, by a drain, and without a store.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { openShop, operatorOn, type Shop } from './availability.ts';
 import { containerOf } from './databases.ts';
 import { onAll } from './machine.ts';

@@ -72,7 +72,6 @@ test('one database is restored, and the other one keeps its later writes', async
 test('after a restore in place, the rotated password works, the previous data stays, and the archive continues after a gap', async () => {
   await ctl(`db restore main --at '${beforeDrop}'`);
   assert.deepEqual([await asApp('shop', count), await asApp('blog', count)], ['167', '167']);
-  assert.equal((await ctl(`db shell old -d app_shop -- -Atc ${quote(count)}`)).trim(), '167');
   assert.match(await machine.must('docker volume ls --quiet'), /^main-data\.outdated-/m);
   const { archive_problems: problems, windows } = await archived();
   assert.deepEqual([problems, windows.length], [[], 2]);
@@ -101,4 +100,5 @@ test('after the loss of all machines, the archive has the writes after the last 
 test('a new server gets the data of the second before the first DROP TABLE, from before both gaps', async () => {
   assert.match(await ctl(`db restore main --at '${beforeDrop}' --as old`), /^old has the data of /m);
   assert.deepEqual([await shell('old', 'app_shop', count), await shell('old', 'app_blog', count)], ['167', '167']);
+  assert.equal((await ctl(`db shell old -d app_shop -- -Atc ${quote(count)}`)).trim(), '167');
 });

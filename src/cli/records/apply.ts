@@ -53,7 +53,8 @@ async function apply(context: Context, sources: readonly Source[], flags: GrantF
   const written = await withConsent(context, flags, (consent) => context.ops.applyDocuments({ sources, ...consent }));
   printWritten(context, written);
   const code = await finishWrite(context, written, timeoutMs);
-  if (code !== exitCodes.done || timeoutMs === undefined || !written.some(({ kind }) => kind === 'cluster')) return code;
+  const hasChangedCluster = written.some(({ action, kind }) => kind === 'cluster' && action !== 'unchanged');
+  if (code !== exitCodes.done || timeoutMs === undefined || !hasChangedCluster) return code;
   return showWait(context, context.ops.waitFloatingAddress({ timeoutMs }), timeoutMs);
 }
 

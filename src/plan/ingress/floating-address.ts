@@ -87,7 +87,9 @@ export function floatingProgressOf(
       ![...holders, ...standbys].includes(id) && !(floating?.address === address && floating.state === 'outside'),
   );
   const problem = floatingProblemOf(state, all, liveness);
-  if (problem && (open.length === 0 || problem.code === 'floating_of_node'))
+  // Each node begins as a standby.
+  const isElecting = problem?.code === 'floating_unheld' && standbys.length > 0;
+  if (problem && !isElecting && (open.length === 0 || problem.code === 'floating_of_node'))
     return { state: 'failed', text: sentenceOf(problem), advice: adviceOn(problem.code) };
   for (const { conditions = [], node_id: node } of open) {
     const fault = conditions.find(({ reason, type }) => type.startsWith('floating_') || routeProblems.has(reason));

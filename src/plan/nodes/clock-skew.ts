@@ -7,7 +7,7 @@ import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 
 /** Tolerated difference: heartbeats may be delayed, and a small clock error is harmless. */
-const toleratedMs = 90_000;
+export const toleratedMs = 90_000;
 /** Two measurements of the same clock differ by less than this. */
 const steadyMs = 30_000;
 

@@ -3,9 +3,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { nodeStateOf, timingsOf } from '#model/nodes/defaults.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { byId, entryKindOf, keyIdsOf, validRecordsOf } from '#plan/core/entries.ts';
-
-/** A heartbeat may be this late, or its clock this far behind. */
-const toleratedMs = 25_000;
+import { toleratedMs } from './clock-skew.ts';
 
 /**
  * Returns the entries without the liveness of agents whose heartbeat is overdue: a store that regains its quorum renews all leases, even

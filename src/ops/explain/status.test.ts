@@ -47,7 +47,7 @@ async function listed(context: TestOpContext): Promise<string> {
 
 test('an agent whose heartbeat is overdue counts as silent despite its lease, and its member is neither ready nor the primary', async () => {
   const context = await start();
-  await context.clock.advance(60_000);
+  await context.clock.advance(125_000);
   assert.equal(await listed(context), 'unknown: unknown unknown unknown');
   await beat(context, ['n1', 'n2']);
   assert.equal(await listed(context), 'unknown: unknown standby standby');
@@ -63,7 +63,7 @@ test('an agent whose heartbeat is overdue counts as silent despite its lease, an
 test('a late heartbeat, or one from a clock that is behind, is not overdue', async () => {
   const context = await start();
   await context.clock.advance(45_000);
-  await beat(context, ['n0'], 80_000);
+  await beat(context, ['n0'], 150_000);
   assert.equal(await listed(context), 'ready: primary standby standby');
 });
 

@@ -48,10 +48,10 @@ async function checkMember(
     throw refusal(`${service} would have no copy of its data`, 'Keep one slot. To release all, first set stopped: true');
   const own = (await readRecords(context, 'instance', [service])).filter((one) => String(one.slot) === slot && one.state === 'ready');
   const isPrimary = own.some((one) => subsetOf(one) === record?.subsets?.[0]?.name);
-  // During a mass loss, instances keep their last state. An operator of a stack sees no nodes.
-  if (isPrimary && (context.stacks || (await readOne(context, 'liveness', [node]))))
+  // During a mass loss, instances keep their last state.
+  if (isPrimary && (await readOne(context, 'liveness', [node])))
     throw refusal('its member is the primary', `Let another member take over first: photoncloud-ctl rollout restart ${service} --wait`);
-  return `its member stops, and the next one clones the primary; the previous files stay on ${node}`;
+  return `its member stops once the others are ready, and the next one clones the primary; the previous files stay on ${node}`;
 }
 
 /** Says where the files stay, and where the next instance starts. */

@@ -128,6 +128,7 @@ test('a new address is done only once one node holds it, and the others can take
   assert.match(after('n3', reporting('outside')), /^waiting \| waiting for n1, n2 /);
   assert.match(after('n2', reporting('outside')), /^waiting \| waiting for n1 /);
   assert.match(after('n1', reporting('outside')), /^failed \| .*in no subnet/);
+  assert.match(after('n1', reporting('standby')), /^waiting \| waiting for a holder/);
   change('n1', reporting('holding'));
   assert.match(after('n2', { ...reporting('waiting'), ...faulty('floating_failed') }), /^waiting \| n2: broken \| .*package keepalived/);
   assert.match(after('n2', faulty('caddy_refused')), /^waiting \| n2: broken/);

@@ -25,7 +25,7 @@ export function withoutOverdue(all: readonly ParsedEntry[], nowMs: number): Pars
   return all.filter((one) => entryKindOf(one) !== 'liveness' || !overdue.has(keyIdsOf(one).join()));
 }
 
-/** Returns the nodes that have had an agent, and have no liveness. Empty for a user whose roles hide the nodes. */
+/** Returns the nodes that have had an agent, and have no liveness. */
 export function silentNodes(all: readonly ParsedEntry[]): Set<string> {
   const liveness = byId(all, 'liveness');
   const served = validRecordsOf(all, 'node').filter((node) => nodeStateOf(node) !== 'pending');

@@ -115,10 +115,7 @@ const usualResources: Resources = { cpu_millicores: 1000, memory_bytes: 1024 * 1
 async function replicated(context: OpContext, server: Server, replicas: number, found: Found | undefined): Promise<Manifest> {
   const { name, placement = {}, stopped } = server.service;
   const where = `service/${name}`;
-  // A deployer of a stack sees no nodes.
-  const nodes = context.stacks
-    ? replicas
-    : (await readRecords(context, 'node')).filter((node) => intentOf(node) === 'active' && allows(placement, node)).length;
+  const nodes = (await readRecords(context, 'node')).filter((node) => intentOf(node) === 'active' && allows(placement, node)).length;
   const change = await readRecord(context, 'database-change', [name]);
   const problems = [
     whyNoReplicas(server),

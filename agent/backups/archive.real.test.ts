@@ -123,7 +123,11 @@ class Server {
   async query(at: string, text: string): Promise<string> {
     const { code, copy, stderr } = await this.replay(at);
     assert.equal(code, 0, stderr);
-    return (await copy.start('--network=none')).sql(text).finally(() => copy.stop());
+    try {
+      return await (await copy.start('--network=none')).sql(text);
+    } finally {
+      await copy.stop();
+    }
   }
 
   async restore(database: string, at: string): Promise<() => Promise<Output>> {

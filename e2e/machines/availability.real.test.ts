@@ -22,13 +22,12 @@ test('if the primary loses its power while the store is down, writes continue', 
   const { assertNoWriteIsLost, redundant } = operatorOn(cluster.first);
   const node = await redundant();
   const lost = cluster.machines.find(({ name }) => name === node) ?? assert.fail();
-  await onAll(cluster.machines.slice(1), (machine) => machine.must('systemctl stop photoncloud-etcd'));
+  await onAll(cluster.machines, (machine) => machine.must('systemctl stop photoncloud-etcd'));
   const [list, doctor] = await Promise.all(
     ['control-plane list', 'doctor store'].map((line) => cluster.first.run(`photoncloud-ctl ${line}`)),
   );
-  assert.match(list?.stderr ?? '', /no quorum: \S+ waits for the others, \S+ does not answer, \S+ does not answer/);
+  assert.match(list?.stderr ?? '', /no member of the store answers/);
   assert.equal(doctor?.code, 1, doctor?.stdout);
-  await cluster.first.must('systemctl stop photoncloud-etcd');
   await writer.writesAgain();
   await lost.cutPower();
   await writer.writesAgain();

@@ -99,11 +99,11 @@ export function operatorOn(machine: Machine) {
     redundant: (): Promise<string> =>
       waitFor('three ready members', async () => {
         const { members = [], state } = await server();
-        assert.deepEqual([state, ...members.map(({ role }) => role).sort()], ['ready', 'primary', 'standby', 'standby']);
+        assert.deepEqual([state, ...members.map(({ role = '' }) => role).sort()], ['ready', 'primary', 'standby', 'standby']);
         return members.find(({ role }) => role === 'primary')?.node_id;
       }),
     /** A write that a second primary has acknowledged would be missing too. */
-    async assertNoWriteIsLost(...all: Writer[]): Promise<void> {
+    assertNoWriteIsLost: async (...all: Writer[]): Promise<void> => {
       const numbers = all.flatMap(({ acknowledged }) => acknowledged.map(({ number }) => number));
       const stored = new Set((await waitFor('the rows', () => sql('SELECT id FROM writes'))).split('\n').map(Number));
       assert.deepEqual(

@@ -51,10 +51,11 @@ test('a built image has the settings of its base, keeps that in use, and loads a
   assert.deepEqual(Object.values(own.Labels ?? {}).filter(Boolean), Object.values(base.Labels ?? {}));
   assert.equal((await images.list()).find(({ names }) => names.includes(benchImage))?.usedBy, 'cluster');
 
-  await saved.open(id, never, async ({ read, sizes }) => {
+  await saved.open(id, never, async (file) => {
+    const { sizes } = file;
     await images.remove([await images.localName(id)]);
     assert.deepEqual(await images.listPushed(), []);
-    await images.load(id, (tag) => archiveOf({ id, name: id, sizes }, tag, read()[Symbol.asyncIterator]() as AsyncIterator<Buffer>));
+    await images.load(id, (tag) => archiveOf({ id, name: id, sizes }, tag, file.read()[Symbol.asyncIterator]() as AsyncIterator<Buffer>));
   });
   assert.deepEqual(await images.listPushed(), [id]);
 });

@@ -138,7 +138,7 @@ test('a single server keeps its data and parameters, accepts writes alone, and b
   await allReady();
   assert.equal(await sql(2, 'SHOW max_connections'), '157');
   assert.equal(await isReady(1), 'note: lag up to 1 MiB');
-  assert.equal(await sql(0, "SELECT split_part(split_part(pg_read_file('/proc/self/stat', 0, 500), ') ', 2), ' ', 17)"), '19', 'niceness');
+  assert.equal(await sql(0, "SELECT split_part(split_part(pg_read_file('/proc/self/stat', 0, 500), ') ', 2), ' ', 17)"), '10', 'niceness');
   await Promise.all(
     [1, 2].map((slot) =>
       docker(['exec', nameOf(slot), 'sh', '-c', 'kill -STOP $(grep -l walreceiver /proc/[0-9]*/cmdline | cut -d/ -f3 | grep -vx $$) || :']),

@@ -414,7 +414,7 @@ test('one database is restored by an order that can only read the archive', () =
 
 /** Three members, which elect the first ready one. */
 class Members extends Cluster {
-  /** The slot that was last told to begin the data. */
+  /** The last slot that was the seed. */
   seed: number | undefined;
 
   constructor() {

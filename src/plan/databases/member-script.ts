@@ -303,7 +303,8 @@ def clone_if_too_far_behind(segment):
 
 def lower_priority():
     # Busy queries share the limit of the container with Patroni and etcd, which must renew the lock in time.
-    try: os.setpriority(os.PRIO_PROCESS, int(read(f'{DATA}/postmaster.pid').split()[0]), 19)
+    # At the lowest priority, those two could starve PostgreSQL on a busy machine.
+    try: os.setpriority(os.PRIO_PROCESS, int(read(f'{DATA}/postmaster.pid').split()[0]), 10)
     except (OSError, ValueError, IndexError): pass
 
 def watch():

@@ -28,21 +28,16 @@ async function findMember(options: StoreOptions, ip: string): Promise<IMember | 
   return (await readMembers(options)).find(({ peerURLs }) => hostOf(peerURLs[0]) === ip);
 }
 
-/** Throws why the members could not be listed: etcd needs a quorum for that, but not for the state of one member. */
-async function explainSilence(options: StoreOptions, thrown: unknown): Promise<never> {
-  if (asPhotonError(thrown).class !== 'retryable' || options.endpoints.length < 2) throw thrown;
-  const states = await Promise.all(options.endpoints.map(async (url) => ({ ip: hostOf(url), ...(await readState(options, url)) })));
-  if (states.some(({ state }) => state === 'leader' || state === 'follower')) throw thrown;
-  const each = states.map(({ ip, state }) => `${ip} ${state === 'no_quorum' ? 'waits for the others' : 'does not answer'}`);
-  throw new PhotonError('store_unreachable', `the store has no quorum: ${each.sort().join(', ')}`, {
-    next: 'Start most of these machines; what runs continues meanwhile. If they are lost for good, restore the cluster: docs/backup.md',
-    cause: thrown,
-  });
-}
-
 /** Asks each member for its state. The embedded store is one member. */
 export async function listMembers(options: StoreOptions): Promise<Member[]> {
-  const listed = await readMembers(options).catch((thrown: unknown) => explainSilence(options, thrown));
+  const listed = await readMembers(options).catch((thrown: unknown) => {
+    if (asPhotonError(thrown).class !== 'retryable' || options.endpoints.length < 2) throw thrown;
+    throw new PhotonError('store_unreachable', 'no member of the store answers; one that has just started waits until most members run', {
+      where: options.endpoints.map(hostOf).join(', '),
+      next: 'Start most of these machines. If they are lost for good, see docs/high-availability.md',
+      cause: thrown,
+    });
+  });
   const members = await Promise.all(
     listed.map(async ({ clientURLs, isLearner, peerURLs }): Promise<Member> => {
       const isEmbedded = peerURLs.length === 0;

@@ -143,9 +143,12 @@ before(async () => {
 after(() => api.close());
 
 /** The texts of the first items. */
-async function first(own: { certPem: string; keyPem: string }, count: number, path = '/v1/logs/web/web-0?follow=true'): Promise<string[]> {
-  const found: string[] = [];
-  for await (const items of readItems({ server, own, path, signal })) {
+const first = (own: { certPem: string; keyPem: string }, count: number, path = '/v1/logs/web/web-0?follow=true'): Promise<string[]> =>
+  textsOf(readItems({ server, own, path, signal }), count, []);
+
+async function textsOf(batches: AsyncIterable<LogItem[]>, count: number, earlier: readonly LogItem[]): Promise<string[]> {
+  const found = earlier.flatMap((item) => ('text' in item ? item.text : []));
+  for await (const items of batches) {
     for (const item of items) if ('text' in item) found.push(item.text);
     if (found.length >= count) break;
   }
@@ -200,8 +203,11 @@ test('of 50 followers, one that never reads delays no other', async () => {
   const own = await listed();
   const stopped = readItems({ server, own, path: '/v1/logs/web/web-0?follow=true', signal });
   await stopped.next();
-  const all = await Promise.all(Array.from({ length: 49 }, () => first(own, 1000)));
-  for (const texts of all)
+  const followers = Array.from({ length: 49 }, () => readItems({ server, own, path: '/v1/logs/web/web-0?follow=true', signal }));
+  // In turn: a request has a time limit, and would otherwise wait for the handshakes of all others.
+  const reading: Promise<string[]>[] = [];
+  for (const one of followers) reading.push(textsOf(one, 1000, (await one.next()).value || []));
+  for (const texts of await Promise.all(reading))
     assert.deepEqual(
       texts.map((text) => Number.parseInt(text, 10)),
       texts.map((_, at) => at),
@@ -212,7 +218,7 @@ test('of 50 followers, one that never reads delays no other', async () => {
 test('the open requests of a client are limited, and do not count for another one', async () => {
   const own = await listed();
   const open = Array.from({ length: 128 }, () => readItems({ server, own, path: '/v1/logs/silent/x?follow=true', signal }));
-  await Promise.all(open.map((one) => one.next()));
+  for (const one of open) await one.next();
   await assert.rejects(first(own, 1), refused('api_unreachable', /429: you have 128 open requests/));
   assert.ok((await first(await listed(), 1)).length > 0);
   await Promise.all(open.map((one) => one.return(undefined)));

@@ -5,6 +5,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { openShop, operatorOn, type Shop } from './availability.ts';
 import { containerOf } from './databases.ts';
 import { onAll } from './machine.ts';
+import { trustSsh } from './packages.ts';
 
 let shop: Shop;
 
@@ -33,7 +34,8 @@ test('if the primary loses its power while the store is down, writes continue', 
   await writer.writesAgain();
   await lost.boot();
   await onAll(cluster.machines, (machine) => machine.must('systemctl start --no-block photoncloud-etcd'));
-  assert.notEqual(await redundant(), node);
+  // The store returns with the records from before the fault.
+  await waitFor('another primary', async () => (await redundant()) !== node);
   await assertNoWriteIsLost(writer);
 });
 
@@ -41,6 +43,7 @@ test('after the loss of two machines, the third continues with its own copy, by 
   const { cluster, writer } = shop;
   const last = cluster.machine(3);
   const { assertNoWriteIsLost, ctl, sql } = operatorOn(last);
+  await trustSsh(last, cluster.machines.slice(0, 2));
   const key = /AGE-SECRET-KEY-1\w+/.exec(await last.must('photoncloud-ctl cluster recovery-key 2>&1'))?.[0] ?? assert.fail();
   await ctl('cluster', 'backup', '/root/prod.age');
   await writer.writesAgain();

@@ -71,9 +71,10 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         throw new PhotonError('not_found', engine ? `${name} has no database ${database}` : `there is no database server ${name}`, {
           next: 'To list them: photoncloud-ctl db list',
         });
-      const primary = server.members?.find(({ role }) => role === 'primary');
-      if (server.members && !primary)
-        throw new PhotonError('not_found', `${name} has no primary`, { next: `To see why: photoncloud-ctl why ${name}` });
+      const [primary, second] = server.members?.filter(({ role }) => role === 'primary') ?? [];
+      const next = `To see why: photoncloud-ctl why ${name}`;
+      if (server.members && !primary) throw new PhotonError('not_found', `${name} has no known primary`, { next });
+      if (second) throw new PhotonError('conflict', `two members of ${name} report that they are the primary`, { next });
       const [instance] = await context.ops.findRunningInstances({ subject: primary ? `${name}/${primary.instance_id}` : name });
       const exec = { env: [`DATABASE=${database ?? ''}`], detach: false };
       return attach(context, instance, { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) }, streams);

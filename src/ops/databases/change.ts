@@ -4,7 +4,7 @@ import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { commitWrite } from '#ops/store/audited-commit.ts';
+import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { changeRecord, validated } from '#ops/store/change.ts';
@@ -12,6 +12,7 @@ import { readOne } from '#ops/store/read.ts';
 import { mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { type Row, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
 import { explainChange } from '#plan/databases/change.ts';
+import type { Write } from '#store/commit.ts';
 import { readServer } from './servers.ts';
 import { recordIn, modRevisionOf } from '#plan/core/entries.ts';
 
@@ -40,17 +41,19 @@ export async function readLastChange(context: OpContext, server: string, isSame:
   return { change, modRevision: modRevisionOf(found) };
 }
 
-/** Writes the record of a change in place of the last one. Throws `conflict` if that has changed. */
+/** Writes the record of a change in place of the last one, in one transaction with the new records of `more`. Throws `conflict` if that has changed. */
 export async function requestChange(
   context: OpContext,
   { name, stack }: Service,
   { modRevision }: LastChange,
   request: Pick<DatabaseChange, 'request_id' | 'upgrade' | 'rotation' | 'restore'>,
+  more: readonly Write[] = [],
 ): Promise<RequestedChange> {
   const since = timestamp(context.clock.now());
   const record = validated('database-change', { service: name, ...(stack !== undefined && { stack }), ...request, since });
-  const write = { key: keyOf(context.clusterId, 'database-change', name), expect: modRevision, value: encodeRecord(record) };
-  await commitWrite(context, write);
+  const writes = [{ key: keyOf(context.clusterId, 'database-change', name), expect: modRevision, value: encodeRecord(record) }, ...more];
+  const acts = writes.map((write) => changeOf(context, write, undefined));
+  await commitAudited(context, { writes }, acts);
   return { request_id: record.request_id, under_way: false };
 }
 

@@ -5,7 +5,7 @@ import type { DatabaseChange, Move } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { parseTime } from '#ops/access/audit.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
-import { createMove } from '#ops/moves/moves.ts';
+import { prepareMove } from '#ops/moves/moves.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { archivesOf, describeWindow, msOf, outsideWindow, type Point, windowsOf } from '#plan/backups/archives.ts';
 import { isRemote } from '#plan/backups/repository.ts';
@@ -15,7 +15,7 @@ import { databasesOn, newServer, type Server, sqlNameOf } from '#plan/databases/
 import { keptNameOf, restoringSlotsOf, restorePointOf } from '#plan/databases/restore-steps.ts';
 import { requestRestore } from '#plan/moves/restore-request.ts';
 import { createContext, type PlanContext } from '#plan/placement/context.ts';
-import { hasEnded, movesOf, newMove } from '#plan/volumes/move-record.ts';
+import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
 import { readLastChange, requestChange, type RequestedChange } from './change.ts';
 import { readServer, writeServer } from './servers.ts';
 import { checkWritten } from './steps.ts';
@@ -81,13 +81,10 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
     const record = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources)?.service;
     if (record) tables.services.set(name, { key: '', createRevision: 0, modRevision: 0, lease: '0', unknown: [], record });
   }
-  const move = database === undefined ? moveOf(createContext(snapshot), name, point, isMachineOff) : undefined;
+  const whole = database === undefined ? prepareMove(context, moveOf(createContext(snapshot), name, point, isMachineOff)) : undefined;
   if (isNew) checkWritten(await writeServer(context, { image: point.base.image, name: as, stack, resources }, { stopped: true }));
-  const id = context.random.hex(3);
-  const request = { request_id: id, restore: { ...restore, ...(move && { move_id: newMove(move, id, 0).move_id }) } };
-  const change = await requestChange(context, { ...source.service, name }, last, request);
-  if (move) await createMove(context, move, id);
-  return started(change);
+  const request = { request_id: context.random.hex(3), restore: { ...restore, ...(whole && { move_id: whole.move.move_id }) } };
+  return started(await requestChange(context, { ...source.service, name }, last, request, whole && [whole.write]));
 }
 
 function refusalOf(name: string, at: string, why: string, next: string): PhotonError {
@@ -98,12 +95,13 @@ function checkedPoint(context: PlanContext, server: Server, at: string, { as, da
   const [{ tables }, { image, service }] = [context.snapshot, server];
   const refusal = (why: string, next: string): PhotonError => refusalOf(service.name, at, why, next);
   const point = restorePointOf(tables, service.name, at, restoringSlotsOf(context, service.name));
-  const windows = windowsOf(archivesOf(tables, service.name), tables);
-  if (windows.length === 0)
-    throw refusal(
-      whyNoArchive(server, tables) ?? 'it has no base backup yet',
-      `For its dumps: photoncloud-ctl backup list ${service.name}`,
-    );
+  const archives = archivesOf(tables, service.name);
+  const windows = windowsOf(archives, tables);
+  if (!point && windows.length === 0) {
+    const hasFailed = archives.some(({ bases }) => bases.some((base) => base.has_failed));
+    const why = whyNoArchive(server, tables) ?? (hasFailed ? outsideWindow : 'it has no base backup yet');
+    throw refusal(why, `For its dumps: photoncloud-ctl backup list ${service.name}`);
+  }
   const later = msOf(at) > msOf(windows.at(-1)?.until) ? '. The archive of a running server follows within a minute' : '';
   if (!point) throw refusal(outsideWindow, `Choose a time ${windows.map(describeWindow).join(', or ')}${later}`);
   if (as !== undefined) return point;

@@ -132,9 +132,8 @@ async function replicated(context: OpContext, server: Server, replicas: number, 
 
 /** Throws if a deleted server has its data in another volume: after an upgrade, the first volume has outdated data. */
 async function refuseOtherData(context: OpContext, { service: { name, run } }: Server, isDefault: boolean): Promise<void> {
-  const records = await readRecords(context, 'volume', [name]);
   const own = run?.volumes?.[0]?.source ?? '';
-  const { sources = [] } = records.find(({ slot }) => slot === '0') ?? {};
+  const { sources = [] } = (await readRecord(context, 'volume', [name, '0'])) ?? {};
   if (!isDefault || sources.every((source) => source === own)) return;
   throw new PhotonError('invalid_argument', `a deleted service of this name has data in ${sources.join(', ')}; nothing was written`, {
     where: `service/${name}`,
@@ -211,6 +210,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
   const statuses = new Map(found.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
   const servers = services.flatMap((one) => serverOf(one) ?? []);
   const ofNodes = await Promise.all((['cluster', 'node', 'liveness', 'node-report'] as const).map((kind) => listKind(context, kind)));
+  // Also with a full store: no node can report a failover then.
   const silent = silentNodes(withoutOverdue(ofNodes.flat(), context.clock.now()));
   const allInstances = await Promise.all(servers.map(({ service }) => readRecords(context, 'instance', [service.name])));
   return servers.map(({ image, service }, at) => {

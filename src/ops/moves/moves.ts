@@ -35,6 +35,7 @@ import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot, tableReader } from '#ops/store/snapshot.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
+import type { Write } from '#store/commit.ts';
 
 /** How data moves. */
 export interface MoveInput {
@@ -164,14 +165,15 @@ function ownerOfCopy(tables: ClusterTables, { name, node }: MarkedCopyInput): { 
   return { service, slot: Number(slot), from };
 }
 
+/** Returns a new move, and the write that creates it. Throws `invalid_argument`. */
+export function prepareMove(context: OpContext, request: Parameters<typeof newMove>[0]): { move: Move; write: Write } {
+  const move = validated('move', newMove(request, context.random.hex(8), context.clock.now()));
+  return { move, write: { key: keyOf(context.clusterId, 'move', move.service, move.move_id), expect: 0, value: encodeRecord(move) } };
+}
+
 /** Writes the record of a new move. Throws `invalid_argument`. */
-export async function createMove(
-  context: OpContext,
-  request: Parameters<typeof newMove>[0],
-  seed = context.random.hex(8),
-): Promise<MoveStarted> {
-  const move = validated('move', newMove(request, seed, context.clock.now()));
-  const write = { key: keyOf(context.clusterId, 'move', move.service, move.move_id), expect: 0, value: encodeRecord(move) };
+export async function createMove(context: OpContext, request: Parameters<typeof newMove>[0]): Promise<MoveStarted> {
+  const { move, write } = prepareMove(context, request);
   return startedOf(move, true, await commitWrite(context, write));
 }
 

@@ -11,6 +11,7 @@ import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
+import { movesOf } from '#plan/volumes/move-record.ts';
 import { retained } from './archive-results.ts';
 import { databaseJobOf, newServer, serverOf } from './records.ts';
 import { withReplicas } from './replicas.ts';
@@ -288,6 +289,26 @@ test('after the loss of its machine, the advice and recover use the archive inst
     cluster.wait(300, 3);
     if ('recover' in more) assert.equal(cluster.seen.find(({ task }) => task === 'restore')?.at, until);
     else assert.ok(JSON.stringify(cluster.status('main')).includes(`its WAL is archived up to ${until}`));
+  }
+});
+
+test('recover takes the dump after two failed replays, but only if the dump is young enough itself', () => {
+  for (const [limitS, expected] of [
+    [dayS, [true, true, false]],
+    [1800, [true, true, true]],
+  ] as const) {
+    const cluster = new Cluster({ recover: { max_age_s: limitS }, disconnect: { stop_after_s: 60 } });
+    cluster.wait(600, 6);
+    const [{ node_id: node } = assert.fail()] = cluster.instances('main');
+    cluster.answers = { restore: failure };
+    cluster.die(node);
+    cluster.silentForMs.set(node, 1000 * hourS);
+    cluster.wait(300, 6);
+    const attempts = movesOf(cluster.tables).sort((a, b) => a.createRevision - b.createRevision);
+    assert.deepEqual(
+      attempts.slice(0, 3).map(({ record }) => record.restore?.archive !== undefined),
+      expected,
+    );
   }
 });
 

@@ -5,7 +5,7 @@ import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
-import { archivesOf, msOf, outsideWindow, type Point, pointOf, replayOf } from '#plan/backups/archives.ts';
+import { archivesOf, outsideWindow, type Point, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { approachOf } from '#plan/backups/slot-data.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -24,8 +24,6 @@ interface Restoring {
   server: Server;
 }
 
-/** The command writes the move after the change. */
-const moveWithinMs = 60_000;
 /** A transaction is limited. */
 const runsAtOnce = 20;
 
@@ -56,12 +54,9 @@ export function nextOfRestore(context: PlanContext, at: Restoring): Step {
 
 function followMove(context: PlanContext, at: Restoring): Step {
   const { change, entry, restore } = at;
-  const { nowMs, revision, tables } = context.snapshot;
+  const { revision, tables } = context.snapshot;
   const found = tables.moves.get(context.key('move', change.service, restore.move_id ?? '-'));
-  if (!found?.record.restore?.archive) {
-    const retryAt = msOf(change.since) + moveWithinMs;
-    return nowMs < retryAt ? { change, retryAt } : failure(at, 'its move does not exist');
-  }
+  if (!found?.record.restore?.archive) return failure(at, 'its move is deleted or invalid');
   const { record: move } = found;
   const cancel = move.desired === 'cancelled' ? [] : [replace(found, { ...move, desired: 'cancelled' })];
   const { message, problem = 'no reason is recorded' } = viewMove(tables, move);

@@ -72,10 +72,11 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   const node = context.nodes.get(group.node);
   const machine = machineStateOf(context, node.id);
   const request = { ...slot, trigger: 'recover', is_source_off: true } as const;
-  const move = requestRestore(context, request, [...context.moves.underWay, ...underWay]);
-  if ('advice' in move) return move.problem;
+  const fromBackup = requestRestore(context, request, [...context.moves.underWay, ...underWay]);
+  if ('advice' in fromBackup) return fromBackup.problem;
   const lostMs = lostSinceOf(node, context.snapshot);
-  const problem = whyTooOld(context, move, lostMs) ?? whyMayRun(context, group);
+  const newest = fromArchive(context, fromBackup);
+  const problem = whyTooOld(context, newest, lostMs) ?? whyMayRun(context, group);
   if (problem !== undefined) return problem;
   const earlier = movesOf(tables)
     .map(({ record }) => record)
@@ -89,6 +90,9 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   if (node.entry?.record.api_port === undefined) return 'the node has no API port, at which the controller could check its machine';
   if (machine === 'answers') return 'the machine still answers at its address, so the instance may still run';
   if (machine !== 'silent' || !hasStopped(context, group)) return 'the instance may not have stopped yet';
+  // The WAL may be damaged. The dump has fewer writes, so the archive gets the first two attempts, and then every second one.
+  const takesDump = failed.length > 0 && failed.length % 2 === 0 && whyTooOld(context, fromBackup, lostMs) === undefined;
+  const move = takesDump ? fromBackup : newest;
   const key = context.key('move', move.service, move.move_id);
   const reason = `node ${node.id} is failed; ${slotName(slot)} is restored on ${move.to}`;
   planAction(
@@ -96,7 +100,7 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
     'move_start',
     key,
     reason,
-    [{ key, record: fromArchive(context, move), expect: 0 }],
+    [{ key, record: move, expect: 0 }],
     [{ key: context.key('liveness', node.id), modRevision: 0 }],
   );
   reserve(context, group, move.to);
@@ -117,11 +121,11 @@ function endOf({ ended_at: at = '' }: Move): number {
   return parseTimestamp(at) ?? 0;
 }
 
-/** Returns why a backup of the move is not within the `recover.max_age_s` of its service; undefined if all are. */
+/** Returns why the data of the move is not within the `recover.max_age_s` of its service; undefined if it is. */
 function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, lostMs: number): string | undefined {
   for (const part of restore?.parts ?? []) {
     const limitS = tables.services.get(part.service)?.record.recover?.max_age_s;
-    const atMs = parseTimestamp(backupOf(tables, part)?.snapshots[0]?.at ?? '');
+    const atMs = parseTimestamp(restore?.at ?? backupOf(tables, part)?.snapshots[0]?.at ?? '');
     if (limitS === undefined) return `${part.service} runs with it, and has no recover`;
     if (atMs === undefined) return `${slotName(part)} has no backup`;
     if (lostMs - atMs > 1000 * limitS)

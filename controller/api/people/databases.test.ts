@@ -97,23 +97,27 @@ test('an allowed stack gets a limited number of databases', async (t) => {
   assert.equal(await jobOf('web0'), undefined);
 });
 
-test("a stack's deployer cannot write a change that names another stack, or the server of one", async (t) => {
+test("a stack's deployer cannot write a restore, or a change that names another stack or the server of one", async (t) => {
   const { operator, pipelineOf } = await start(t, 'data');
   const write = (caller: typeof operator, fields: object) => {
     const record = { kind: 'DatabaseChange', service: 'data-main', request_id: 'abcdef', since: '2026-12-01T00:00:00Z', ...fields };
     return caller('putRecord', { kind: 'database-change', force: true, ...documentsOf(record) });
   };
   const [shop, data] = [await pipelineOf('shop'), await pipelineOf('data')];
-  const upgrade = { image: 'postgres:18' };
+  const [upgrade, restore] = [{ image: 'postgres:18' }, { at: '2026-11-01T00:00:00Z', database: 'app_web' }];
   const versions = { adding: '1'.repeat(16), switching: '2'.repeat(16), removing: '3'.repeat(16) };
   for (const [caller, fields] of [
     [shop, { stack: 'data', upgrade }],
     [shop, { stack: 'shop', upgrade }],
     [data, { upgrade }],
+    [data, { stack: 'data', restore }],
+    [data, { stack: 'data', restore, cancelled: true }],
     [data, { stack: 'data', rotation: { done: 0, databases: [{ name: 'web', stack: 'shop', ...versions }] } }],
   ] as const)
     assert.match((await write(caller, fields)).text, /you may not write/);
   assert.match((await write(data, { stack: 'data', upgrade })).text, /"created"/);
+  assert.match((await write(operator, { stack: 'data', restore })).text, /"updated"/);
+  assert.match((await data('cancelDatabaseChange', { server: 'data-main' })).text, /"changed":true/);
 });
 
 test("a stack's deployer rotates a password of its stack, unless an app has a grant for its present one", async (t) => {

@@ -7,6 +7,7 @@ import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
+import { putAlive } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
 import { putArchive, withController } from '#ops/testing/databases.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
@@ -470,6 +471,16 @@ test('a restore that cannot succeed is refused, and writes nothing', async () =>
   await assert.rejects(restore({ as: server }), { code: 'already_exists', next: /volume delete/ });
   await edit(context, server, { run: { ...(await read(context, server)).run, image: 'postgres:16' } });
   await assertRefused(context, restore({}), /it ran postgres:17 at that time/);
+});
+
+test('a restore into a new server keeps the placement of its source', async () => {
+  const context = await start();
+  await putArchive(context, server);
+  await putAs(context, keyOf('demo', 'node', 'n2'), { node_id: 'n2', ip: '10.0.0.2', state: 'active' });
+  await putAlive(context, 'n2');
+  await edit(context, server, { placement: { roles: ['trusted'] } });
+  const restore = () => ops.startDatabaseRestore(context, { server, at: '2025-12-01T08:30:00Z', as: 'old' });
+  await assertRefused(context, restore, /no node can take it.*trusted/);
 });
 
 test('a restore into a new server is described as one of its source', () => {

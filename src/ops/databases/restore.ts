@@ -71,6 +71,13 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
   // A failed restore leaves its new server stopped, and without data.
   const isLeft = last.change?.restore?.from === from && !tables.volumes.has(name) && tables.services.get(name)?.record.stopped;
   const isNew = as !== undefined && !isLeft;
+  // The copy of the data goes to no node, caller or target from which its source is kept.
+  const { backup, mtls_required: needsTls, placement } = source.service;
+  const inherited = {
+    ...(backup && { backup }),
+    ...(needsTls !== undefined && { mtls_required: needsTls }),
+    ...(placement && { placement }),
+  };
   if (isNew) {
     if (tables.services.has(name) || tables.volumes.has(name))
       throw new PhotonError('already_exists', 'exists already, or has left data', {
@@ -78,11 +85,13 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
         next: 'Choose another name, or delete the service and then its data: photoncloud-ctl volume delete',
       });
     // The move is planned before the server is written.
-    const record = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources)?.service;
+    const server = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources);
+    const record = server && { ...server.service, ...inherited };
     if (record) tables.services.set(name, { key: '', createRevision: 0, modRevision: 0, lease: '0', unknown: [], record });
   }
   const whole = database === undefined ? prepareMove(context, moveOf(createContext(snapshot), name, point, isMachineOff)) : undefined;
-  if (isNew) checkWritten(await writeServer(context, { image: point.base.image, name: as, stack, resources }, { stopped: true }));
+  if (isNew)
+    checkWritten(await writeServer(context, { image: point.base.image, name: as, stack, resources }, { ...inherited, stopped: true }));
   const request = { request_id: context.random.hex(3), restore: { ...restore, ...(whole && { move_id: whole.move.move_id }) } };
   return started(await requestChange(context, { ...source.service, name }, last, request, whole && [whole.write]));
 }

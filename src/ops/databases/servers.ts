@@ -72,7 +72,7 @@ export function createDatabaseServer(context: SecretsContext, input: ServerInput
 export async function writeServer(
   context: SecretsContext,
   { image, replicas, resources, stack, volume, ...input }: ServerInput,
-  more: Pick<Service, 'stopped'>,
+  more: Partial<Service>,
 ): Promise<Written[]> {
   const name = stack === undefined ? input.name : `${stack}-${input.name}`;
   const server = newServer({ name, ...(stack !== undefined && { stack }) }, wholeImage(image), { ...usualResources, ...resources }, volume);

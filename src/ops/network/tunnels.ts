@@ -6,7 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parseIds } from '#ops/store/kinds.ts';
-import { checkExists, findRecords, listKind, notFound, readOne, readRecord } from '#ops/store/read.ts';
+import { checkExists, findRecords, listKind, notFound, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { chooseInstance, isReady } from '#plan/network/tunnels/target.ts';
 import type { Agents } from '#ops/core/agents.ts';
 import { keyIdsOf } from '#plan/core/entries.ts';
@@ -16,8 +16,9 @@ export interface TunnelDestination {
   service: string;
   /** Absent: any ready instance of the service. */
   instance?: string;
-  /** Set for a service with subsets: its first one. If any instance reports a subset, only those of this one count as ready. */
+  /** Set for a service with subsets: its first one. Only its instances count as ready, and those of `revisions_without_subsets`. */
   subset?: string;
+  revisions_without_subsets?: string[];
   /** The port that callers of the service reach; absent if it has none, or if its record is unreadable. */
   service_port?: number;
   /** Set for a service of a stack that declares no port: a local port then leads to the same port of the app. */
@@ -53,7 +54,10 @@ export async function findTunnelDestination(context: OpContext, { ports, subject
       next: `If its app listens on one, name it: photoncloud-ctl port-forward ${destination.service} :PORT`,
     });
   const subset = service?.subsets?.[0]?.name;
-  return { ...destination, ...(port !== undefined && { service_port: port }), ...(subset !== undefined && { subset }) };
+  const found = { ...destination, ...(port !== undefined && { service_port: port }) };
+  if (subset === undefined) return found;
+  const revisions = await readRecords(context, 'revision', [destination.service]);
+  return { ...found, subset, revisions_without_subsets: revisions.flatMap(({ revision, spec }) => (spec.subsets ? [] : revision)) };
 }
 
 /** Parses `db`, `service/db`, `db-0-k3f9x2`, `db/db-0-k3f9x2` and `instance/db-0-k3f9x2`. */
@@ -136,11 +140,11 @@ export class Tunnels<Channel> {
   /** Returns the ready instances, or the one that the operator has named, in any state. */
   #candidates(): ServiceInstance[] {
     const { destination, instances } = this.#options;
-    const { instance, subset } = destination;
+    const { instance, revisions_without_subsets: earlier = [], subset } = destination;
     if (instance !== undefined) return instances().filter((one) => one.instance_id === instance);
-    // Instances of a revision without subsets report none.
-    const hasSubsets = subset !== undefined && instances().some((one) => one.subset !== undefined);
-    return instances().filter((one) => isReady(one) && (!hasSubsets || one.subset === subset));
+    return instances().filter(
+      (one) => isReady(one) && (subset === undefined || one.subset === subset || earlier.includes(one.revision ?? '')),
+    );
   }
 
   #noInstance(): PhotonError {

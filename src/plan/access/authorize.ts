@@ -2,13 +2,11 @@
 // Guarantees: what no rule allows is refused. A role for a stack allows no more than the same role for the cluster, and no access to a machine.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import type { Service } from '#model/core/generated.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { leaderKey, parseKey, reportsPrefix, clusterPrefix, deployerPrefix, secretsPrefix } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import { isInstanceIdOf } from '#plan/apps/instances/instance-views.ts';
-import { claimsContainerName } from '#plan/grants/container-names.ts';
 import { secretRefusal } from './secrets.ts';
 import { type PersonRole, hasRole, type Person, roleIn, stacksWith } from './person.ts';
 import type { OperationRule } from '#model/access/operation-rules.ts';
@@ -161,10 +159,10 @@ function writeRefusal(person: Person, { after, before, key }: Request & { type: 
   const parsed = parseKey(clusterId, key);
   const rule = parsed && (recordRules[parsed.kind] as RecordRule<AnyRecord>);
   if (!parsed || !rule || rule.toWrite === 'none') return 'only the controller writes it';
-  if (parsed.kind === 'service' && !hasRole(person, 'operator')) {
-    const [stored, written] = [before, after].map((value) => recordIn(clusterId, key, value) as Service | undefined);
-    if (written && claimsContainerName(stored, written))
-      return 'only an operator sets run.container_name, or changes the placement of a service with it';
+  if (rule.needsOperator && !hasRole(person, 'operator')) {
+    const [stored, written] = [before, after].map((value) => recordIn(clusterId, key, value));
+    const what = written && rule.needsOperator(written, stored);
+    if (what !== undefined) return `only an operator ${what}`;
   }
   const role = rule.toWrite ?? 'operator';
   const lack = lackOf(person, role);

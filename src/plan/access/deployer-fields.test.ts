@@ -72,8 +72,8 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   'database-change': {
     harmless: `service stack request_id upgrade.image upgrade.previous_volume cancelled phase since message outcome problem output
       rotation.databases.name rotation.databases.stack rotation.databases.adding rotation.databases.switching rotation.databases.removing
-      rotation.done rotation.written_to rotation.written_at
-      restore.at restore.move_id restore.from restore.database restore.restored_at`,
+      rotation.done rotation.written_to rotation.written_at`,
+    executes: 'restore.at restore.move_id restore.from restore.database restore.restored_at',
   },
   policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
 };

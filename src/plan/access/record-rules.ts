@@ -1,9 +1,10 @@
 // Which roles read and write each kind of record through the API. authorize.ts applies the rows. Pure.
 // Guarantees: a kind without a row does not compile. A role for stacks reads and writes only what a row allows.
 import type * as t from '#model/core/generated.ts';
-import { isObject } from '#model/core/json.ts';
+import { isObject, sameJson } from '#model/core/json.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { reservedService } from '#model/network/rules.ts';
+import { claimsContainerName } from '#plan/grants/container-names.ts';
 import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
 import type { PersonRole } from './person.ts';
@@ -23,6 +24,8 @@ export interface RecordRule<R> {
   toRead?: PersonRole;
   /** The role that writes it; by default `operator`. `none`: only the controller. */
   toWrite?: PersonRole | 'none';
+  /** What this change does that needs the role `operator` for the cluster; undefined if `toWrite` is enough. */
+  needsOperator?(after: R, before: R | undefined): string | undefined;
   /** Whether a role for these stacks reads the record. */
   isSeen?(scope: StackScope, record: Shown): boolean;
   /** The record without what it says about other stacks. */
@@ -69,6 +72,8 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
 
   service: {
     toWrite: 'deployer',
+    needsOperator: (after, before) =>
+      claimsContainerName(before, after) ? 'sets run.container_name, or changes the placement of a service with it' : undefined,
     isSeen: (scope, shown) => (shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : scope.hasService(shown.ids['name'])),
     changeRefusal: (scope, after, before) => after && scope.serviceRefusal(after, before),
   },
@@ -112,6 +117,8 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   // The controller changes the records of the stacks that it names.
   'database-change': {
     toWrite: 'deployer',
+    needsOperator: (after, before) =>
+      after.restore && !sameJson(after, { ...before, cancelled: true }) ? 'restores a database' : undefined,
     isSeen: (scope, shown) => ofService.isSeen(scope, shown) && (!shown.fields() || hasStacksOf(scope, shown.fields() ?? {})),
     changeRefusal: (scope, after) => (!after || hasStacksOf(scope, after) ? undefined : 'it would change records outside your stacks'),
   },

@@ -32,8 +32,8 @@ export function withFixedAddresses(
     const callers = route?.callers.filter((bridge) => bridges.includes(bridge)) ?? [];
     if (route && callers.length > 0) routes.push({ ...route, address, callers });
     const ports = [...addresses].flatMap(([name, to]) => {
-      const { port, service: called, udp: isUdp = false } = parseCalledName(name);
-      return called === service && port !== undefined ? [{ port, to, isUdp }] : [];
+      const { part, port, service: called, udp: isUdp = false } = parseCalledName(name);
+      return called === service && part === undefined && port !== undefined ? [{ port, to, isUdp }] : [];
     });
     redirects.push({ addresses: [address], callers: bridges, ports: ports.sort((a, b) => (a.to < b.to ? -1 : 1)), refusedAt: virtual });
     if (sources.length > 0) fixedSources.push({ address, sources, targets: bridges });

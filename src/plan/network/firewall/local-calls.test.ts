@@ -271,6 +271,13 @@ test('only the own stack notices a fixed address', () => {
   assert.deepEqual(rulesWith('blog'), [undefined, ['br-db'], ['br-db']]);
 });
 
+test('a fixed address leads each port to one address, even while its service has subsets', () => {
+  const fixedAddresses = [{ address: '8.8.8.8', service: 'db', members: ['db', 'web'] }];
+  const addresses = new Map(['db', 'db:8008', 'db.0:8008', 'db.primary:8008'].map((name, at) => [name, `10.211.0.${7 + at}`]));
+  const { redirects } = rulesOf(node({}, { addresses, fixedAddresses })).localCalls ?? assert.fail();
+  assert.deepEqual(redirects.at(-1)?.ports, [{ port: 8008, to: '10.211.0.8', isUdp: false }]);
+});
+
 test('a refused call is reported only while the rules refuse it', () => {
   const noted = [address, remote].map((target) => ({ caller: '10.210.0.2', target }));
   assert.deepEqual(stillRefused(rulesOf(node()), networks, noted), [{ source: 'web', address: remote }]);

@@ -37,6 +37,7 @@ export class ClusterView {
   readonly #readySinceMs = new Map<string, number>();
   readonly #avoidedPorts = new Map<string, Map<number, number>>();
   readonly #ingressBehindSinceMs = new Map<string, number>();
+  readonly #orderChangedMs = new Map<string, number>();
   readonly #heartbeats = new Map<string, string>();
   readonly #clocks = new Map<string, ClockSeen>();
   readonly #recall = new LastKnownRecords();
@@ -155,6 +156,7 @@ export class ClusterView {
         readySinceMs: this.#readySinceMs,
         avoidedPorts: this.#avoidedPorts,
         ingressBehindSinceMs: this.#ingressBehindSinceMs,
+        orderChangedMs: this.#orderChangedMs,
         clockOffMs: new Map([...this.#clocks].flatMap(([id, { offMs }]) => (offMs === undefined ? [] : [[id, offMs]]))),
         recall: this.#recall,
         ...answers,
@@ -184,11 +186,13 @@ export class ClusterView {
     else if (parsed.ok && parsed.kind === 'node-report') this.#noteHeartbeat(parsed.ids['node_id'] ?? '', parsed.entry.record);
     else if (parsed.ok && parsed.kind === 'ingress') this.#noteIngress(parsed.ids['node_id'] ?? '');
     else if (parsed.ok && parsed.kind === 'instance') this.#noteInstance(parsed.entry.record);
+    else if (parsed.ok && parsed.kind === 'volume-order') this.#orderChangedMs.set(kv.key, this.#clock.monotonic());
   }
 
   #remove(key: string): void {
     this.#recall.around(this.tables, key, () => removeKey(this.tables, key));
     this.#readySinceMs.delete(key);
+    this.#orderChangedMs.delete(key);
     if (key.startsWith(this.#livenessPrefix)) this.#noteAbsent(key.slice(this.#livenessPrefix.length));
   }
 

@@ -13,13 +13,13 @@ const id = `sha256:${'1'.repeat(64)}`;
 /** `codes`: how the scripts end, in order. Without a code, a script hangs. */
 function setUp(t: TestContext, codes: (number | undefined)[]) {
   const clock = new SimulatedClock();
-  const node = { started: [] as string[], hasNetwork: true };
+  const node = { started: [] as string[], hasNetwork: true, owners: [] as (string | undefined)[] };
   const builds = new Builds({
     clock,
     config: configOf('node-1'),
     buildNetwork: () => (node.hasNetwork ? { name: 'bridge' } : undefined),
     pullImage: async () => undefined,
-    pushed: { adopt: async () => undefined, ids: () => [] },
+    pushed: { adopt: async (_id, _name, stack) => void node.owners.push(stack), ids: () => [] },
     saved: { open: async (_name, _signal, use) => use({ id, sizes: [], read: async function* () {} }) },
     oneShots: {
       build: async ({ labels }, { output }, signal, use) => {
@@ -61,7 +61,7 @@ test('a build waits for its bridge and for the previous build, which ends at its
   assert.deepEqual(node.started, []);
   node.hasNetwork = true;
   await clock.advance(10_000);
-  assert.deepEqual([node.started, next.reports], [['slow'], [{ output: 'another build runs first' }]]);
+  assert.deepEqual([node.started, next.reports], [['slow'], [{ output: 'waits for build 1 of this node' }]]);
   await clock.until(() => next.image === id, 3_600_000);
   await clock.advance(1_900_000);
   assert.deepEqual(slow.reports.at(-1), { problem: 'timed out after 30 minutes', attempt: 2 });
@@ -75,4 +75,12 @@ test('many builds of one stack delay that of another one only once', async (t) =
   node.hasNetwork = true;
   await clock.until(() => node.started.length === 4);
   assert.deepEqual(node.started, ['shop-1', 'blog-1', 'shop-2', 'shop-3']);
+  assert.deepEqual(node.owners.slice(0, 2), ['shop', 'blog']);
+});
+
+test('the report of a waiting build changes with each build before it', async (t) => {
+  const { begin, clock, node } = setUp(t, []);
+  const [, , last] = ['a', 'b', 'c'].map(begin);
+  await clock.until(() => node.started.includes('c'), 4_000_000);
+  assert.deepEqual(last?.reports.slice(0, 2), [{ output: 'waits for build 1 of this node' }, { output: 'waits for build 2 of this node' }]);
 });

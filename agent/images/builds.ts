@@ -38,6 +38,8 @@ export class Builds implements OrderHandler {
   readonly #waiting = new Set<OrderRun>();
   /** The number of the last build of each stack. */
   readonly #turns = new Map<string | undefined, number>();
+  /** The number of the last build. */
+  #turn = 0;
   #isBusy = false;
 
   constructor(parts: BuildParts & Pick<OrderTools, 'buildNetwork' | 'pullImage'>) {
@@ -50,8 +52,7 @@ export class Builds implements OrderHandler {
       await clock.sleep(pauseMs(imageBackoff, failures, 1), run.signal);
       // A failure stays in the report until an attempt has succeeded, so that its alert does not end with each one.
       const show = failures >= attempts ? () => undefined : (output: string) => run.report({ output });
-      if (this.#isBusy) show('another build runs first');
-      await this.#takeTurn(run);
+      await this.#takeTurn(run, show);
       const late = new AbortController();
       const timer = clock.after(buildLimits.minutes * 60_000, () => late.abort());
       try {
@@ -69,17 +70,25 @@ export class Builds implements OrderHandler {
   }
 
   /** Waits until no build runs. The stack that has not built for the longest time is next, so that many builds of one delay others once. */
-  async #takeTurn(run: OrderRun): Promise<void> {
+  async #takeTurn(run: OrderRun, show: (line: string) => void): Promise<void> {
     const lastTurn = ({ order }: OrderRun): number => this.#turns.get(order.app?.stack) ?? 0;
     const isNext = (): boolean => [...this.#waiting].sort((a, b) => lastTurn(a) - lastTurn(b))[0] === run;
     this.#waiting.add(run);
     try {
-      while (this.#isBusy || !isNext()) await this.#parts.clock.sleep(pollMs, run.signal);
+      // Each turn changes the report, because the controller counts a build as failed if its report stays the same.
+      let shown = 0;
+      while (this.#isBusy || !isNext()) {
+        if (this.#isBusy && shown !== this.#turn) {
+          shown = this.#turn;
+          show(`waits for build ${shown} of this node`);
+        }
+        await this.#parts.clock.sleep(pollMs, run.signal);
+      }
     } finally {
       this.#waiting.delete(run);
     }
     this.#isBusy = true;
-    this.#turns.set(run.order.app?.stack, 1 + Math.max(0, ...this.#turns.values()));
+    this.#turns.set(run.order.app?.stack, ++this.#turn);
   }
 
   /** Returns the id of the image. */
@@ -110,7 +119,7 @@ export class Builds implements OrderHandler {
       show('saves the image');
       // The engine's own id may be that of a manifest, against which no other node can check the content.
       id = await saved.open(name, signal, (content) => content.id);
-      await pushed.adopt(id, name);
+      await pushed.adopt(id, name, order.app?.stack);
     });
     if (code === 0) return id;
     const limit = code === killedCode ? `, as at its limit of ${bytesText(buildLimits.memoryBytes)} of memory` : '';

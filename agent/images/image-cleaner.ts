@@ -30,6 +30,8 @@ const freshMs = 30_000;
 export class ImageCleaner implements Part {
   readonly #options: ImageCleanerOptions;
   #pulled: readonly PulledImage[] = [];
+  /** Ids of the images that `noteBuilt` is about to record. */
+  readonly #arriving: string[] = [];
   #savedText = '';
   #saving = Promise.resolve();
   #searchedAtMs: number | undefined;
@@ -48,13 +50,30 @@ export class ImageCleaner implements Part {
   }
 
   knows(id: string): boolean {
-    return this.#pulled.some((image) => image.id === id);
+    return this.#arriving.includes(id) || this.#pulled.some((image) => image.id === id);
+  }
+
+  /** Returns the stack to which a built image is private. */
+  ownerOf(id: string): string | undefined {
+    return this.#pulled.find((image) => image.id === id)?.stacks?.[0];
   }
 
   /** Whether the services of a stack may run an image without a pull of their own; undefined if the agent does not know the image. */
   isOpenTo(stack: string | undefined, id: string): boolean | undefined {
     const known = this.#pulled.find((image) => image.id === id);
-    return known && (known.stacks?.some((one) => one === stack) ?? true);
+    if (!known) return this.#arriving.includes(id) ? false : undefined;
+    return known.stacks?.some((one) => one === stack) ?? true;
+  }
+
+  /** Records the image that `store` gives to the engine as private to a stack. It is never open to all in between. */
+  async noteBuilt(id: string, stack: string, store: () => Promise<void>): Promise<void> {
+    this.#arriving.push(id);
+    try {
+      await store();
+      await this.notePulled(id, id, stack);
+    } finally {
+      this.#arriving.splice(this.#arriving.indexOf(id), 1);
+    }
   }
 
   /** Records an image after each pull and each push. `id`: of the image. `stack`: the pull used the login of this stack. */

@@ -1,6 +1,7 @@
 // The images that people or other nodes have sent to this node, and those that it has built.
 // Guarantees: each push is in the audit before its first byte is read. The engine is the only record of them, so an image that another
 // program removes is no longer reported. The cleaner knows each of them, and when it was last pushed.
+// An image that a stack has built stays private to it, unless a person sends all of its content.
 import type { PushRequest } from '#api/image-protocol.ts';
 import type { PushReport } from '#api/protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -24,7 +25,7 @@ export interface PushedImagesOptions {
 }
 
 interface Follower {
-  cleaner: Pick<ImageCleaner, 'isOpenTo' | 'knows' | 'notePulled'>;
+  cleaner: Pick<ImageCleaner, 'isOpenTo' | 'knows' | 'noteBuilt' | 'notePulled' | 'ownerOf'>;
   onChange: () => void;
 }
 
@@ -66,27 +67,32 @@ export class PushedImages {
     return this.#follower ? this.#follower.cleaner.isOpenTo(undefined, id) : false;
   }
 
-  /** Checks whether the node has the image. It then counts as just pushed, because a service is about to name it. */
+  /** Returns the stack to which an image is private. Throws `conflict` until the cleaner has loaded its state. */
+  ownerOf(id: string): string | undefined {
+    if (!this.#follower) throw new PhotonError('conflict', 'its agent is starting');
+    return this.#follower.cleaner.ownerOf(id);
+  }
+
+  /** Checks whether the node has the image for all stacks. It then counts as just pushed, because a service is about to name it. */
   async keep(id: string): Promise<boolean> {
-    if (!(await this.#list()).includes(id)) return false;
+    if (!(await this.#list()).includes(id) || this.#follower?.cleaner.isOpenTo(undefined, id) === false) return false;
     await this.#follower?.cleaner.notePulled(id, id);
     return true;
   }
 
-  /** Makes an image of the engine a pushed one, and reports it at once. Throws engine_*. */
-  async adopt(id: string, name?: string): Promise<void> {
-    await this.#options.store?.adopt(id, name);
-    await this.keep(id);
+  /** Makes an image of the engine a pushed one, and reports it at once. `stack`: it has built the image. Throws engine_*. */
+  adopt(id: string, name?: string, stack?: string): Promise<void> {
+    return this.#add(id, stack, async () => this.#options.store?.adopt(id, name));
   }
 
   /** Calls `open` only if the node takes the image, and throws as `pushProblem` otherwise. `load` throws as `archiveOf`, and engine_*. */
   async receive(
     user: string,
-    request: PushRequest,
+    request: PushRequest & { stack?: string | undefined },
     open: (load: (sent: AsyncIterator<Buffer>) => Promise<void>) => Promise<void>,
   ): Promise<void> {
     const { disk, log, report, store } = this.#options;
-    const { id, name, sizes } = request;
+    const { id, name, sizes, stack } = request;
     if (!store) throw new PhotonError('policy_refused', 'this node runs no containers');
     const facts = { sizes, present: (await this.#list()).length, disk: await disk() };
     const problem = pushProblem({ ...facts, arriving: [...this.#arriving].map((one) => sumOf(one.sizes)) });
@@ -96,8 +102,8 @@ export class PushedImages {
       await report({ user, image: id, name });
       await open(async (sent) => {
         try {
-          await store.load(id, (tag) => archiveOf(request, tag, sent));
-          if (!(await this.keep(id))) throw new PhotonError('engine_failed', 'the engine has not kept the image');
+          await this.#add(id, stack, () => store.load(id, (tag) => archiveOf(request, tag, sent)));
+          if (!(await this.#list()).includes(id)) throw new PhotonError('engine_failed', 'the engine has not kept the image');
           log.info({ user, image: id, name }, 'loaded a pushed image');
         } catch (thrown) {
           log.warn({ err: asPhotonError(thrown), user, image: id }, 'could not load a pushed image');
@@ -107,6 +113,13 @@ export class PushedImages {
     } finally {
       this.#arriving.delete(request);
     }
+  }
+
+  async #add(id: string, stack: string | undefined, store: () => Promise<void>): Promise<void> {
+    const cleaner = this.#follower?.cleaner;
+    if (cleaner && stack !== undefined) await cleaner.noteBuilt(id, stack, store);
+    else await store().then(() => cleaner?.notePulled(id, id));
+    await this.#list();
   }
 
   async #list(): Promise<string[]> {

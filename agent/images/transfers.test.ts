@@ -12,6 +12,8 @@ import { systemClock } from '#platform/time/clock.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { openAgentApi } from '#agent/api/server.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
+import { configOf } from '#agent/testing/testbed.ts';
+import { ImageCleaner, type ImageCleanerOptions } from './image-cleaner.ts';
 import { PushedImages } from './pushed-images.ts';
 import { ImageTransfers } from './transfers.ts';
 
@@ -48,10 +50,13 @@ function setUp(t: TestContext) {
       report: async () => undefined,
       store: {
         listPushed: async () => node.loaded,
-        adopt: async () => undefined,
+        adopt: async (image) => void node.loaded.push(image),
         load: async (image, archive) => void (await buffer(archive('tag')).then(() => node.loaded.push(image))),
       },
     });
+    const interfaces = { ...common, files: { write: async () => undefined } } as unknown as ImageCleanerOptions['interfaces'];
+    const cleaner = new ImageCleaner({ interfaces, settings: configOf(name).images, path: '/images', onFound: () => undefined });
+    await pushed.part({ cleaner, onChange: () => undefined }).start?.();
     const parts = [config, sends ?? layer];
     async function* read(): AsyncGenerator<Buffer> {
       node.sent++;
@@ -70,7 +75,7 @@ function setUp(t: TestContext) {
       t.after(() => api.close());
       sources.push({ node_id: name, ip: '127.0.0.1', api_port: api.port });
     }
-    return Object.assign(node, { fetch: () => transfers.fetch(id, t.signal) });
+    return Object.assign(node, { cleaner, pushed, read, fetch: () => transfers.fetch(id, t.signal) });
   };
 }
 
@@ -97,4 +102,17 @@ test('a node whose policy limits images takes none from other nodes', async (t) 
   const holder = await addNode('holder', { sends: layer });
   const user = await addNode('user', { policy: { registries: ['docker.io'] } });
   assert.deepEqual([await user.fetch(), holder.sent], [false, 0]);
+});
+
+test('a built image is private to its stack on each node, until a person sends its content', async (t) => {
+  const addNode = setUp(t);
+  const [builder, user] = [await addNode('builder', { sends: layer }), await addNode('user')];
+  const access = ({ cleaner, pushed }: typeof user) => [cleaner.isOpenTo('shop', id), cleaner.isOpenTo('blog', id), pushed.isOpenToAll(id)];
+  const adopted = builder.pushed.adopt(id, 'name', 'shop');
+  assert.deepEqual(access(builder), [false, false, false]);
+  await Promise.all([builder.pushed.keep(id), adopted]);
+  await user.fetch();
+  for (const node of [builder, user]) assert.deepEqual([await node.pushed.keep(id), access(node)], [false, [true, false, false]]);
+  await user.pushed.receive('anna', { id, name: id, sizes: [config.length, layer.length] }, (load) => load(user.read()));
+  assert.deepEqual([await user.pushed.keep(id), access(user)], [true, [true, true, true]]);
 });

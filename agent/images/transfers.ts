@@ -1,5 +1,6 @@
 // Passes pushed and built images from node to node, on the port of the sender's API:
-//   GET /v1/peer-images/ID/RECEIVER → 200, the content of the image; the header x-sizes has the sizes of its parts
+//   GET /v1/peer-images/ID/RECEIVER → 200, the content of the image; the header x-sizes has the sizes of its parts,
+//   and x-stack the stack to which it is private
 // Guarantees: a node sends an image only if a controller says that the receiver needs it. The receiver checks it as a push: its policy, its
 // room, and the content against the id. A sender that fails or stalls is followed by the next one.
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -22,7 +23,7 @@ export interface TransferOptions extends PeerOptions {
   nodeId: string;
   random: Random;
   policy: () => NodePolicy;
-  pushed: Pick<PushedImages, 'receive'>;
+  pushed: Pick<PushedImages, 'ownerOf' | 'receive'>;
   saved: Pick<SavedImages, 'open'>;
   /** Asks a controller which agents may send an image to a node. */
   askSources: (image: string, receiver: string) => Promise<ImageSource[]>;
@@ -77,7 +78,8 @@ export class ImageTransfers {
     try {
       const sizes = parseSizes(String(response.headers['x-sizes']));
       if (!sizes) throw new PhotonError('api_unreachable', 'it has not announced the sizes');
-      await pushed.receive(`node ${source.node_id}`, { id, name: id, sizes }, (load) => load(response[Symbol.asyncIterator]()));
+      const stack = response.headers['x-stack']?.toString();
+      await pushed.receive(`node ${source.node_id}`, { id, name: id, sizes, stack }, (load) => load(response[Symbol.asyncIterator]()));
       return true;
     } catch (thrown) {
       throw new PhotonError('image_missing', `from ${source.node_id}: ${asPhotonError(thrown).message}`);
@@ -88,7 +90,7 @@ export class ImageTransfers {
 
   /** Answers a request below `peerImagesPath`. Calls `onPeer` once the caller is known. Never rejects. */
   async answer(request: IncomingMessage, response: ServerResponse, onPeer: (nodeId: string) => void): Promise<void> {
-    const { askSources, nodeId, saved } = this.#options;
+    const { askSources, nodeId, pushed, saved } = this.#options;
     const closed = new AbortController();
     response.on('error', () => undefined).once('close', () => closed.abort());
     const signal = AbortSignal.any([closed.signal, AbortSignal.timeout(transferMs)]);
@@ -98,6 +100,8 @@ export class ImageTransfers {
       if (!isPeer || !(await askSources(image, receiver)).some(({ node_id: id }) => id === nodeId))
         return refuse(response, 401, 'api_denied', 'no assignment or order of this certificate names the image');
       onPeer(receiver);
+      const stack = pushed.ownerOf(image);
+      if (stack !== undefined) response.setHeader('x-stack', stack);
       const key = `${image}/${receiver}`;
       if (this.#sending.has(key)) return refuse(response, 429, 'conflict', 'it sends this image to this node already');
       this.#sending.add(key);

@@ -237,8 +237,11 @@ export class DockerImages implements ImageStore, PushStore {
     const found = await this.#inspect(image);
     if (!found) return undefined;
     const { digest, name } = referenceOf(image);
-    if (this.#pushedIds(found.RepoTags).includes(image)) return { digest: image, id: found.Id };
-    const hasTag = (found.RepoTags ?? []).some((tag) => fullReference(tag) === fullReference(image));
+    const [tags, pushed] = [found.RepoTags ?? [], this.#pushedIds(found.RepoTags)];
+    if (pushed.includes(image)) return { digest: image, id: image };
+    // Any deployer can guess the name of a build's result, and the agent does not know yet whose it is.
+    if (pushed.length === 0 && tags.some((tag) => tag.startsWith(`${ownRepositories}building/`))) return undefined;
+    const hasTag = tags.some((tag) => !tag.startsWith(ownRepositories) && fullReference(tag) === fullReference(image));
     // The engine also finds an image by the first digits of its id, which any deployer can guess.
     if (/^(sha256:)?[0-9a-f]+$/.test(image) && !isImageId(image) && !hasTag) return undefined;
     // With containerd's image store, images that no registry has get such digests too.
@@ -246,7 +249,7 @@ export class DockerImages implements ImageStore, PushStore {
     // One image may have several digests: one for each manifest that contains it.
     const own = digests.find((one) => one === `${name}@${digest}`) ?? digests.find((one) => one.startsWith(`${name}@`));
     const isLoaded = hasTag && !digests.some((one) => repositoryOf(one) === repositoryOf(image));
-    return { digest: own ?? digests[0] ?? found.Id, id: found.Id, isLoaded };
+    return { digest: own ?? digests[0] ?? found.Id, id: pushed[0] ?? found.Id, isLoaded };
   }
 
   async #inspect(image: string): Promise<Docker.ImageInspectInfo | undefined> {

@@ -6095,6 +6095,10 @@ export interface ServiceRevision {
    */
   built_image?: string;
   /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  built_for?: string;
+  /**
    * A node id: DNS labels joined by dots, 63 characters at most.
    */
   built_on?: string;

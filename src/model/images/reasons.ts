@@ -33,7 +33,10 @@ export const imageReasons = {
   build_failed: row(
     { node: 'text', problem: 'text', attempt: 'number?' },
     ({ node, problem }) => `${node} could not build its image: ${problem}`,
-    'correct run.build, or fix the cause: the node tries again within five minutes',
+    ({ service }, { attempt }) =>
+      attempt === undefined
+        ? `check the agent of that node; then build again: photoncloud-ctl rollout restart ${service}`
+        : 'correct run.build, or fix the cause: the node tries again within five minutes',
   ),
   build_refused: row(
     { service: 'text', access: 'text' },

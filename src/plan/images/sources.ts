@@ -1,6 +1,6 @@
 // Decides from which nodes another one gets an image that no registry has: a pushed or a built one. Pure.
-// Guarantees: a node gets only an image that one of its assignments or orders names.
-import type { Node, VolumeOrder } from '#model/core/generated.ts';
+// Guarantees: a node gets only an image that one of its assignments or orders names, and a built one only for the stack that has built it.
+import type { Node, ServiceRevision, VolumeOrder } from '#model/core/generated.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isImageId } from './reference.ts';
@@ -22,6 +22,19 @@ export function sendersOf(tables: ClusterTables, image = ''): Node[] {
   return senders.length > 0 && isTakenOver() ? [] : senders;
 }
 
+/** Checks whether a stack can run the built image of a revision. A service may have moved to another stack since the build. */
+export function hasBuildFor(tables: ClusterTables, { built_for: owner, built_image: image }: ServiceRevision, stack?: string): boolean {
+  return (owner === undefined || owner === stack) && sendersOf(tables, image).length > 0;
+}
+
+/** Checks whether a service names the image that another stack has built. */
+function isForeign({ revisions, services }: ClusterTables, image: string, service: string): boolean {
+  const builds = (name: string) => [...(revisions.get(name)?.values() ?? [])].filter(({ record }) => record.built_image === image);
+  if (builds(service).length > 0) return false;
+  const stack = services.get(service)?.record.stack;
+  return [...revisions.keys()].flatMap(builds).some(({ record }) => record.built_for !== undefined && record.built_for !== stack);
+}
+
 /** Returns the senders that the placement of a service counts on. During an update none: no instance stops for an image that may not arrive. */
 export function sendersFor(tables: ClusterTables, service: string, image: string | undefined): Node[] {
   const senders = sendersOf(tables, image);
@@ -33,11 +46,10 @@ export function sendersFor(tables: ClusterTables, service: string, image: string
 export function imageSourcesFor(tables: ClusterTables, image: string, receiver: string): ImageSource[] {
   const assigned = [...tables.assignments.values()].flatMap((row) => [...row.values()].filter(({ record }) => record.node_id === receiver));
   const named = [
-    ...assigned.map(({ record }) => record.image_digest ?? record.run?.image),
-    ...[...(tables.orders.get(receiver)?.values() ?? [])].flatMap(({ record }) =>
-      imagesOfOrder(record).map((one) => one.image_digest ?? one.image),
-    ),
+    ...assigned.map(({ record }) => ({ ...record, image: record.run?.image })),
+    ...[...(tables.orders.get(receiver)?.values() ?? [])].flatMap(({ record }) => imagesOfOrder(record)),
   ];
-  const senders = named.includes(image) ? sendersOf(tables, image) : [];
+  const isNeeded = named.some((one) => (one.image_digest ?? one.image) === image && !isForeign(tables, image, one.service));
+  const senders = isNeeded ? sendersOf(tables, image) : [];
   return senders.flatMap(({ api_port = 0, ip, node_id }) => (node_id === receiver ? [] : { node_id, ip, api_port }));
 }

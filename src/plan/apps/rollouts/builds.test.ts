@@ -4,6 +4,7 @@ import type { JobRun, Service, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { neededImages } from '#plan/images/needed-images.ts';
+import { imageSourcesFor } from '#plan/images/sources.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { RestoringCluster } from '#plan/moves/testing/restoring-cluster.ts';
 
@@ -188,6 +189,7 @@ test('a node without the API builds nothing, and a builder gets no existing imag
   cluster.addNode('open', { api_port: 9102 });
   cluster.settle();
   assert.deepEqual([cluster.finish(first), cluster.images()], ['open', []]);
+  assert.match(cluster.status('db')?.blocked[0]?.message ?? '', /open could not build its image: another node has the image/);
 });
 
 test('instances run only on the architecture of the builder', () => {
@@ -242,4 +244,46 @@ test('the task of a job waits for its build, and its status shows a failure', ()
   assert.deepEqual([cluster.images(), cluster.reasons()], [[], ['build_failed']]);
   cluster.finish(first);
   assert.deepEqual(cluster.images(), [first]);
+});
+
+test('a builder that is silent, or lacks the image that it reports, fails, and the result of a second one counts', () => {
+  for (const status of [undefined, { state: 'done' as const, image: second }]) {
+    const cluster = new BuildingCluster([]).deploy(built());
+    const [silent = assert.fail()] = cluster.builds();
+    if (status) cluster.report(status);
+    cluster.wait(39 * 60);
+    assert.equal(cluster.builds().length, 1);
+    cluster.wait(120);
+    assert.deepEqual([cluster.builds().length, cluster.reasons()], [2, ['image_building']]);
+    cluster.wait(41 * 60);
+    assert.deepEqual([cluster.builds().length, cluster.reasons()], [2, ['build_failed']]);
+    const other = cluster.builds().find(({ node_id: id }) => id !== silent.node_id) ?? assert.fail();
+    cluster.report({ state: 'done', image: first }, other);
+    cluster.list(other.node_id, first);
+    assert.deepEqual([cluster.builds(), cluster.images()], [[], [first]]);
+  }
+});
+
+test('a build does not fail while the queue of its node advances', () => {
+  const cluster = new BuildingCluster([]).deploy(built());
+  for (let turn = 1; turn < 10; turn++) {
+    cluster.report({ state: 'running', output: `waits for build ${turn} of this node` });
+    cluster.wait(35 * 60);
+    assert.deepEqual([cluster.builds().length, cluster.reasons()], [1, ['image_building']]);
+  }
+});
+
+test('no node gets a built image for another stack, and a service that changes its stack gets a new build', () => {
+  const on = (node: string) => ({ placement: { constraints: [`node.id==${node}`] } });
+  const cluster = new BuildingCluster([]).deploy(built({ name: 'shop-eu-db', stack: 'shop', ...on('n0') }));
+  cluster.finish(first);
+  cluster.deploy(serviceOf('shop-job', { stack: 'shop', run: { image: first }, ...on('n1') }));
+  cluster.deploy(serviceOf('blog-thief', { stack: 'blog', run: { image: first }, ...on('n2') }));
+  assert.deepEqual(
+    [cluster.assignments('blog-thief').length, ...['n1', 'n2'].map((node) => imageSourcesFor(cluster.tables, first, node).length)],
+    [1, 1, 0],
+  );
+  cluster.deploy(built({ name: 'shop-eu-db', stack: 'shop-eu', replicas: 2, ...on('n0') })).finish(second);
+  const moved = cluster.assignments('shop-eu-db').filter(({ stack }) => stack === 'shop-eu');
+  assert.deepEqual(new Set(moved.map(({ image_digest: image }) => image)), new Set([second]));
 });

@@ -9,7 +9,8 @@ import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';
-import { canSend, sendersOf } from '#plan/images/sources.ts';
+import { buildLimits } from '#plan/images/build-container.ts';
+import { canSend, hasBuildFor, sendersOf } from '#plan/images/sources.ts';
 import { lacksArchitecture } from '#plan/placement/constraints.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { refusedBy } from '#plan/placement/filters.ts';
@@ -21,6 +22,8 @@ import { mayWrite } from '#plan/volumes/placement.ts';
 
 /** A second node shows whether the first one is the cause of a failure. */
 const mostBuilders = 2;
+/** A report changes with each attempt, and in a queue with each build before it. The margin is for the pause and the cleanup. */
+const silentMinutes = buildLimits.minutes + 10;
 
 /** Returns why a service can't have `run.build`: no operator has seen the result, and its builder would gain the access on other nodes. */
 export function buildRefusal(service: Service, reserved: Reserved, spec?: RevisionSpec): Explained | undefined {
@@ -42,7 +45,7 @@ export function buildWait(context: PlanContext, { imageDigest, revision, service
   if (refusal) return refusal;
   const recorded = snapshot.tables.revisions.get(service.name)?.get(revision);
   if (!recorded) return sendersOf(snapshot.tables, imageDigest).length > 0 ? undefined : explain('image_building', {});
-  if (sendersOf(snapshot.tables, recorded.record.built_image).length > 0) return undefined;
+  if (hasBuildFor(snapshot.tables, recorded.record, service.stack)) return undefined;
   const build = builds.get(recorded.key) ?? advanceBuild(context, service, recorded);
   builds.set(recorded.key, build);
   return build.wait;
@@ -65,8 +68,9 @@ function advanceBuild(context: PlanContext, service: Service, recorded: Entry<Se
     .filter(({ record }) => record.owner === owner && mayBuild(context, request, record.node_id))
     .filter(({ record }) => lost === undefined || record.status?.image !== lost)
     .sort((a, b) => a.createRevision - b.createRevision);
-  const [orders, tried] = [entries.map(({ key }) => key), entries.map(({ record }) => record)];
-  const open = tried.find(({ status }) => status?.image !== undefined) ?? tried.find(({ status }) => status?.problem === undefined);
+  const [orders, tried] = [entries.map(({ key }) => key), entries.map((entry) => checkedOrder(context, entry))];
+  const hopeful = tried.filter(({ status }) => status?.problem === undefined);
+  const open = hopeful.find(({ status }) => status?.image !== undefined) ?? hopeful[0];
   if (open) return { wait: followOrder(context, recorded, open), orders };
   const [failed] = tried.map(({ node_id: node, status }) =>
     explain('build_failed', { node, problem: status?.problem ?? '', attempt: status?.attempt }),
@@ -76,6 +80,19 @@ function advanceBuild(context: PlanContext, service: Service, recorded: Entry<Se
   if (typeof node !== 'string') return { wait: failed ?? node, orders };
   orderBuild(context, service, recorded.record, { node_id: node, owner });
   return { wait: explain('image_building', { node }), orders };
+}
+
+/** Returns an order with the problem that its node does not report: a result that does not count, or silence. */
+function checkedOrder({ snapshot }: PlanContext, { key, record }: Entry<VolumeOrder>): VolumeOrder {
+  const { memory, monotonicMs, tables } = snapshot;
+  const failed = (problem: string): VolumeOrder => ({ ...record, status: { state: 'failed', problem } });
+  const holders = [...tables.nodes.values()].filter((node) => node.record.images?.includes(record.status?.image ?? ''));
+  // No other node has a new image. By naming an existing one, the builder would get that from its nodes.
+  if (holders.some((node) => node.record.node_id !== record.node_id)) return failed('another node has the image that it reports as new');
+  if (holders.length > 0 || record.status?.problem !== undefined) return record;
+  const sinceMs = Math.max(memory.orderChangedMs.get(key) ?? monotonicMs, memory.leaderSinceMs);
+  if (monotonicMs - sinceMs < silentMinutes * 60_000) return record;
+  return failed(record.status?.image ? 'it does not have the image that it reports' : `no progress for ${silentMinutes} minutes`);
 }
 
 function mayBuild(context: PlanContext, request: PlacementRequest, node: string): boolean {
@@ -133,16 +150,14 @@ function orderBuild(
 }
 
 /** Records the result of an order once its node reports the image: before, the next plan would take it for lost. */
-function followOrder(context: PlanContext, recorded: Entry<ServiceRevision>, { node_id: node, status }: VolumeOrder): Explained {
+function followOrder(context: PlanContext, recorded: Entry<ServiceRevision>, { app, node_id: node, status }: VolumeOrder): Explained {
   const { image = '', output } = status ?? {};
-  const [builder, other] = [...context.snapshot.tables.nodes.values()].flatMap(({ record }) =>
-    record.images?.includes(image) ? record : [],
-  );
-  // No other node has a new image. By naming an existing one, the builder would get that from its nodes.
-  if (builder?.node_id === node && !other) {
+  const builder = context.snapshot.tables.nodes.get(node)?.record;
+  if (builder?.images?.includes(image)) {
+    const { built_for: _previous, ...kept } = recorded.record;
     const built = { built_image: image, built_on: node, ...(builder.arch !== undefined && { image_architectures: [builder.arch] }) };
     planAction(context, 'build_advance', recorded.key, `${node} has built its image`, [
-      replace(recorded, { ...recorded.record, ...built }),
+      replace(recorded, { ...kept, ...built, ...(app?.stack !== undefined && { built_for: app.stack }) }),
     ]);
   }
   return explain('image_building', { node, output });

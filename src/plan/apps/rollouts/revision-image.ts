@@ -14,10 +14,13 @@ import { isImageId, isTagged, pinnedDigestOf, registryHostOf } from '#plan/image
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { isAbandoned, recordedRevisions } from './requested-revision.ts';
 import { sameJson } from '#model/core/json.ts';
-import { sendersOf } from '#plan/images/sources.ts';
+import { hasBuildFor } from '#plan/images/sources.ts';
 
 /** The fields of a revision's record about its image. */
-export type RevisionImage = Pick<ServiceRevision, 'built_image' | 'built_on' | 'image_architectures' | 'image_digest' | 'image_problem'>;
+export type RevisionImage = Pick<
+  ServiceRevision,
+  'built_for' | 'built_image' | 'built_on' | 'image_architectures' | 'image_digest' | 'image_problem'
+>;
 
 /** Returns a revision's image; undefined until the registry responds, or while it requires a login: then no instance may start. */
 export function imageOfRevision(
@@ -36,17 +39,22 @@ export function imageOfRevision(
 }
 
 /** Returns the newest build of the same script on the same image, unless `rollout restart` has run since, which removes the pin. */
-function earlierBuildOf(tables: ClusterTables, { name, restart, run = {} }: Service, base: RevisionImage): RevisionImage {
+function earlierBuildOf(tables: ClusterTables, { name, restart, run = {}, stack }: Service, base: RevisionImage): RevisionImage {
   const isSame = ({ image_digest: digest, spec }: ServiceRevision): boolean =>
     digest === base.image_digest &&
     spec.run.image === run.image &&
     sameJson(spec.run.build, run.build) &&
     (run.pinned_image !== undefined || (spec.restart ?? 0) === (restart ?? 0));
   const [same] = recordedRevisions(tables, name)
-    .filter((one) => isSame(one) && sendersOf(tables, one.built_image).length > 0)
+    .filter((one) => isSame(one) && hasBuildFor(tables, one, stack))
     .sort((a, b) => (b.number ?? 0) - (a.number ?? 0));
-  const { built_image, built_on, image_architectures } = same ?? {};
-  return { ...(built_image && { built_image }), ...(built_on && { built_on }), ...(image_architectures && { image_architectures }) };
+  const { built_for, built_image, built_on, image_architectures } = same ?? {};
+  return {
+    ...(built_for && { built_for }),
+    ...(built_image && { built_image }),
+    ...(built_on && { built_on }),
+    ...(image_architectures && { image_architectures }),
+  };
 }
 
 function pulledImageOf(

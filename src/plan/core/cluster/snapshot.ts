@@ -167,6 +167,8 @@ export interface ClusterMemory {
   readonly avoidedPorts: ReadonlyMap<string, ReadonlyMap<number, number>>;
   /** Ingress node → since when its agent has not applied the current table. */
   readonly ingressBehindSinceMs: ReadonlyMap<string, number>;
+  /** Key of an order → when it or its status last changed. */
+  readonly orderChangedMs: ReadonlyMap<string, number>;
   /** Node → how far its clock is ahead, ms; 0 if it is right, absent if it is unknown. */
   readonly clockOffMs: ReadonlyMap<string, number>;
   /** The last valid state of lost or broken records. */
@@ -261,6 +263,7 @@ export function emptyMemory(): ClusterMemory {
     readySinceMs: new Map(),
     avoidedPorts: new Map(),
     ingressBehindSinceMs: new Map(),
+    orderChangedMs: new Map(),
     clockOffMs: new Map(),
     recall: { instances: new Map(), assignments: new Map() },
   };

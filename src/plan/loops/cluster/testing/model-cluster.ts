@@ -58,6 +58,7 @@ export class ModelCluster {
   readonly readySinceMs = new Map<string, number>();
   readonly avoidedPorts = new Map<string, Map<number, number>>();
   readonly ingressBehindSinceMs = new Map<string, number>();
+  readonly #orderChangedMs = new Map<string, number>();
   readonly clockOffMs = new Map<string, number>();
   readonly silentForMs = new Map<string, number | 'answers'>();
   readonly pruned = new Map<string, PruneResult>();
@@ -159,6 +160,7 @@ export class ModelCluster {
       readySinceMs: this.readySinceMs,
       avoidedPorts: this.avoidedPorts,
       ingressBehindSinceMs: this.ingressBehindSinceMs,
+      orderChangedMs: this.#orderChangedMs,
       clockOffMs: this.clockOffMs,
       silentForMs: this.silentForMs,
       pruned: this.pruned,
@@ -302,6 +304,7 @@ export class ModelCluster {
     this.store.set(key, stored);
     const parsed = parseEntry(clusterId, { key, ...stored, lease: parseKey(clusterId, key)?.kind === 'liveness' ? '1' : '0' });
     if (!parsed) return;
+    if (parsed.ok && parsed.kind === 'volume-order') this.#orderChangedMs.set(key, this.monotonicMs);
     if (parsed.ok && parsed.kind === 'instance') noteReadiness(this.readySinceMs, this.tables, parsed.entry, this.monotonicMs);
     this.recall.around(this.tables, key, () => putParsed(this.tables, parsed));
     for (const [id, { record }] of this.tables.ingress) {

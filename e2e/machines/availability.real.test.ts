@@ -1,4 +1,4 @@
-// Three machines lose one at a time, while clients write: by its power, by a drain, and without a store.
+// Three machines lose one at a time, while clients write: by its power, by a drain, by a reboot, and without a store.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -18,26 +18,13 @@ after(() => shop?.stop());
 for (const fault of ['loses its power', 'is drained'] as const)
   test(`each machine in turn ${fault}: writes continue, none is lost, and redundancy returns`, () => shop.surviveOnEach(fault));
 
-test('if the primary loses its power while the store is down, writes continue', async () => {
-  const { cluster, writer } = shop;
-  const { assertNoWriteIsLost, redundant } = operatorOn(cluster.first);
-  const node = await redundant();
-  const lost = cluster.machines.find(({ name }) => name === node) ?? assert.fail();
-  await onAll(cluster.machines, (machine) => machine.must('systemctl stop photoncloud-etcd'));
-  const [list, doctor] = await Promise.all(
-    ['control-plane list', 'doctor store'].map((line) => cluster.first.run(`photoncloud-ctl ${line}`)),
-  );
-  assert.match(list?.stderr ?? '', /no member of the store answers/);
-  assert.equal(doctor?.code, 1, doctor?.stdout);
-  await writer.writesAgain();
-  await lost.cutPower();
-  await writer.writesAgain();
-  await lost.boot();
-  await onAll(cluster.machines, (machine) => machine.must('systemctl start --no-block photoncloud-etcd'));
-  // The store returns with the records from before the fault.
-  await waitFor('another primary', async () => (await redundant()) !== node);
-  await assertNoWriteIsLost(writer);
-});
+for (const fault of ['loses its power while the store is down', 'is rebooted'] as const)
+  test(`the primary's machine ${fault}: writes continue, none is lost, and redundancy returns`, async () => {
+    const { first, machines } = shop.cluster;
+    const node = await operatorOn(first).redundant();
+    await shop.survive(fault, machines.find(({ name }) => name === node) ?? assert.fail());
+    assert.notEqual(await operatorOn(first).redundant(), node);
+  });
 
 test('after the loss of two machines, the third continues with its own copy, by the commands of the guide', async () => {
   const { cluster, writer } = shop;

@@ -9,8 +9,8 @@ import { quote } from '#install/ssh/shell.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import { addAptPostgres, aptPostgresImage, serveApt } from './apt.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
-import { wait } from './databases.ts';
-import type { Machine } from './machine.ts';
+import { containerOf, wait } from './databases.ts';
+import { type Machine, onAll } from './machine.ts';
 import { trustSsh } from './packages.ts';
 import { etcdProgram } from './systems.ts';
 import { setFloatingAddress, settledHolder } from './floating-address.ts';
@@ -114,6 +114,16 @@ export function operatorOn(machine: Machine) {
   };
 }
 
+/** Stops the primary on this machine with `act`, and asserts that it has handed over before, instead of leaving that to a failover. */
+export async function switchingOver<T>(machine: Machine, act: () => Promise<T>): Promise<T> {
+  const log = machine.start(`docker logs --follow ${containerOf('main')}`);
+  await waitFor('the log of the primary', () => log.output() !== '');
+  const result = await act();
+  await log.ended;
+  assert.match(log.output().slice(-20_000), /Patroni has switched over/);
+  return result;
+}
+
 export const smallServer = ['--cpu=600', '--memory=512'];
 
 export interface Shop {
@@ -127,9 +137,25 @@ export interface Shop {
   stop(): Promise<void>;
 }
 
+interface Others {
+  others: Machine[];
+  writer: Writer;
+}
+
 /** Each returns its repair. */
 export const faults = {
   'loses its power': async (machine: Machine) => machine.cutPower().then(() => () => machine.boot()),
+  'loses its power while the store is down': async (machine: Machine, { others, writer }: Others) => {
+    await onAll([machine, ...others], (one) => one.must('systemctl stop photoncloud-etcd'));
+    const [list, doctor] = await Promise.all(['control-plane list', 'doctor store'].map((line) => machine.run(`photoncloud-ctl ${line}`)));
+    assert.match(list?.stderr ?? '', /no member of the store answers/);
+    assert.equal(doctor?.code, 1, doctor?.stdout);
+    await writer.writesAgain();
+    await machine.cutPower();
+    await writer.writesAgain();
+    await onAll(others, (one) => one.must('systemctl start --no-block photoncloud-etcd'));
+    return () => machine.boot();
+  },
   'is cut off': async (machine: Machine) => machine.disconnect().then(() => () => machine.reconnect()),
   'receives nothing': async (machine: Machine) => {
     await machine.must("nft 'table ip deaf { chain in { type filter hook prerouting priority -400; iifname eth0 drop; }; }'");
@@ -140,7 +166,14 @@ export const faults = {
     await operatorOn(machine).ctl('node', 'drain', machine.name, wait);
     return () => operatorOn(machine).ctl('node', 'uncordon', machine.name);
   },
+  'is rebooted': async (machine: Machine, { others: [other = machine] }: Others) => {
+    const [off, command] = [machine.untilOff(), operatorOn(other).ctl('node', 'reboot', machine.name, '--yes')];
+    await Promise.race([off, command.then(assert.fail)]);
+    return () => Promise.all([machine.boot(), command]);
+  },
 };
+
+const plannedFaults: (keyof typeof faults)[] = ['is drained', 'is rebooted'];
 
 /** Installs three machines, and runs the commands of docs/high-availability.md. */
 export async function openShop(name: string): Promise<Shop> {
@@ -166,7 +199,8 @@ export async function openShop(name: string): Promise<Shop> {
     await Promise.all([addAptPostgres(machines, apt), trustSsh(first, machines.slice(1))]);
     await ctl('control-plane', 'add', 'node-2', 'node-3', '--etcd', etcdProgram, '--yes');
     assert.equal((await setFloatingAddress(cluster.admin, address)).code, 0);
-    await ctl('db', 'create', aptPostgresImage, 'main', '--replicas=3', ...smallServer, '--wait=900s');
+    const created = await ctl('db', 'create', aptPostgresImage, 'main', '--replicas=3', ...smallServer, '--wait=900s');
+    assert.match(created, /^No single point of failure/m);
     await first.must(`photoncloud-ctl apply -f - ${wait}`, { input: JSON.stringify({ kind: 'Service', ...shopApp }) });
     await sql('CREATE TABLE writes (id int)');
     const { netns } = await net.addHost('client', 50);
@@ -177,11 +211,13 @@ export async function openShop(name: string): Promise<Shop> {
       // No client outside reaches a machine that is cut off, so this one tries its routes from inside.
       const inside = startWriter(machine.ip, (command) => machine.commandLine(['node', ...command.slice(1)]));
       started.push(inside);
-      const from = writer.acknowledged.length - 1;
-      const repair = await faults[fault](machine);
+      const [primary] = await Promise.all([operatorOn(first).redundant(), inside.writesAgain()]);
+      const [from, others] = [writer.acknowledged.length - 1, machines.filter((one) => one !== machine)];
+      const cause = (): Promise<() => Promise<unknown>> => faults[fault](machine, { others, writer });
+      const repair = await (plannedFaults.includes(fault) && primary === machine.name ? switchingOver(machine, cause) : cause());
       await writer.writesAgain();
       // Otherwise the records from before the fault would pass for its end.
-      const other = operatorOn(machines.find((one) => one !== machine) ?? first);
+      const other = operatorOn(others[0] ?? first);
       await waitFor('the server to be degraded', async () => (await other.server()).state === 'degraded');
       await other.assertNoWriteIsLost(...started);
       await repair();

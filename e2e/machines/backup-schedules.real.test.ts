@@ -5,6 +5,7 @@ import { readRecord, revokeLease } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';
 import type { Backup } from '#model/core/generated.ts';
+import { alertsOn, receiveAlerts } from './backups.ts';
 import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 
@@ -114,15 +115,13 @@ test('a schedule starts the next backup', async () => {
 });
 
 test('a backup that fails its verification is a problem, and sends an alert', async () => {
-  const receiver =
-    "require('http').createServer((q, a) => q.on('end', () => a.end()).pipe(require('fs').createWriteStream('/tmp/alerts', { flags: 'a' }))).listen(9099)";
-  await sh(`systemd-run node -e "${receiver}"; echo http://127.0.0.1:9099/ | photoncloud-ctl alert add ops --delay 0s`);
+  await receiveAlerts(cluster.first);
   const { repository } = await backupsOf('shop-db', isReadable);
   await sh(`find /srv/backups/${repository}/data -type f -exec shred -x -n 1 {} +`);
   const failed = await deployer.ctl(['backup', 'verify', 'db']);
   assert.equal(failed.code, 1);
   assert.match(await sh('photoncloud-ctl problems || true'), /could not verify the backup of shop-db\/0/);
-  await waitFor('the alert', async () => (await cluster.first.run('cat /tmp/alerts')).stdout.includes('data_verify_failed'));
+  await waitFor('the alert', async () => (await alertsOn(cluster.first)).includes('data_verify_failed'));
 });
 
 test('the backups are listed while their node is lost, and after their stack is deleted', async () => {

@@ -44,3 +44,12 @@ export function backupCommands({ admin, first }: InstalledCluster) {
       }),
   };
 }
+
+/** Adds a channel whose alerts `alertsOn` returns. The machine must run the controller. */
+export async function receiveAlerts(machine: Machine): Promise<void> {
+  const receiver =
+    "require('http').createServer((q, a) => q.on('end', () => a.end()).pipe(require('fs').createWriteStream('/tmp/alerts', { flags: 'a' }))).listen(9099)";
+  await machine.must(`systemd-run node -e "${receiver}"; echo http://127.0.0.1:9099/ | photoncloud-ctl alert add ops --delay 0s`);
+}
+
+export const alertsOn = async (machine: Machine): Promise<string> => (await machine.run('cat /tmp/alerts')).stdout;

@@ -203,15 +203,36 @@ test('without the store, the address survives a power cut and a shutdown, and a 
   await dashboardAnswers();
 });
 
-test('with three controllers, the dashboard follows the address, also away from a dead controller', async () => {
+test('with three controllers, the dashboard and the API follow the address, also away from a dead controller', async () => {
   await trustSsh(one, [two, three]);
   await one.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add ${two.ip} ${three.ip} --etcd ${etcdProgram}`);
   const first = await heldByOneOf(cluster.machines);
   const others = cluster.machines.filter((machine) => machine !== first);
+  const token = (await one.must('photoncloud-ctl token create --role viewer')).trim();
+  await three.write('/srv/ca.pem', await one.must('photoncloud-ctl cert root'));
+  const listNodes = `PHOTONCLOUD_URL=https://${address}:8443 PHOTONCLOUD_CA_FILE=/srv/ca.pem PHOTONCLOUD_TOKEN=${token} photoncloud-ctl get nodes`;
+  assert.match(await three.must(listNodes), /node-3/);
   await first.must('systemctl stop photoncloud-controller');
   await heldByOneOf(others, [first]);
   await dashboardAnswers();
+  assert.match(await three.must(listNodes), /node-3/);
   await first.must('systemctl start photoncloud-controller');
+});
+
+test('the address has moved before a reboot begins', async () => {
+  await settledHolder(cluster.admin, 2);
+  const holder = await heldByOneOf(cluster.machines);
+  const others = cluster.machines.filter((machine) => machine !== holder);
+  // This unit stops before the agent and its keepalived.
+  const atShutdown = `ExecStop=sh -c "(ip -oneline address show to ${address}; echo checked) >/root/held"`;
+  await holder.must(`systemd-run --remain-after-exit -p After=photoncloud-agent.service -p ${quote(atShutdown)} true`);
+  const off = holder.untilOff();
+  const command = (others[0] ?? assert.fail()).must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl node reboot ${holder.name} --yes`);
+  await Promise.race([off, command.then(assert.fail)]);
+  await heldByOneOf(others);
+  await Promise.all([holder.boot(), command]);
+  assert.equal(await holder.read('/root/held'), 'checked\n');
+  await settledHolder(cluster.admin, 2);
 });
 
 test('with a command, the holder runs it, and one whose command fails gives way', async () => {

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
+import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningS3, startS3 } from '#e2e/harness/servers/s3.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import { archivedOn, s3Input } from './archives.ts';
-import { clusterBackupAfter } from './backups.ts';
+import { alertsOn, clusterBackupAfter, receiveAlerts } from './backups.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { appOf, containerOf, postgres, psql, small, wait } from './databases.ts';
 import { addDatabaseImages } from './images.ts';
@@ -57,6 +58,19 @@ test('a running server gets an archive with the first target, without a restart,
     assert.equal(code, 2, stderr);
     assert.match(stderr, /does not have that time.*Choose a time from/s);
   }
+});
+
+test('a stalled archive sends an alert, and catches up without a gap', async () => {
+  await receiveAlerts(machine);
+  await machine.must(
+    `nft 'table ip far { chain out { type filter hook output priority 0; tcp dport ${new URL(s3.location).port} reject; }; }'`,
+  );
+  // The archive counts as stalled after five minutes.
+  await waitFor('the alert', async () => (await alertsOn(machine)).includes('archive_stalled'), 300_000 + patienceMs);
+  assert.match(await ctl('db list'), /the WAL of main\/0 is not archived since/);
+  await machine.must('nft delete table ip far');
+  const { archive_problems: problems, windows } = await archived();
+  assert.deepEqual([problems, windows.length], [[], 1]);
 });
 
 test('one database is restored, and the other one keeps its later writes', async () => {

@@ -1,10 +1,11 @@
 // A single server gets replicas on three of four machines, and the commands of a single server work on it. A client writes meanwhile.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
+import { startBrowser } from '#e2e/harness/browser.ts';
 import { entering } from '#e2e/harness/net.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { addAptPostgres, aptPostgresImage, type AptRepository, serveApt } from './apt.ts';
-import { operatorOn, shopApp, smallServer, startWriter, type Writer } from './availability.ts';
+import { operatorOn, shopApp, smallServer, startWriter, switchingOver, type Writer } from './availability.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { wait } from './databases.ts';
 import { type Machine, onAll } from './machine.ts';
@@ -55,6 +56,18 @@ test('a server serves while its image cannot be built, and then gets replicas wi
   assert.match(await on.ctl('why', 'main'), /primary[^]*lag up to|lag up to[^]*primary/);
 });
 
+test('the dashboard shows the primary and the lag of each standby', async (t) => {
+  const browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
+  t.after(() => browser.close());
+  const { url } = JSON.parse(await on.ctl('dashboard', '-o', 'json')) as { url: string };
+  const page = await browser.open(url);
+  await page.goto(new URL('/services/main', url).href);
+  const rowsWith = (role: RegExp) => page.getByRole('row').filter({ hasText: role });
+  assert.match(await rowsWith(/primary/).innerText(), new RegExp(await on.redundant()));
+  await waitFor('two standbys', async () => (await rowsWith(/standby, lag up to \d+ MiB/).count()) === 2);
+  assert.deepEqual(browser.faults, []);
+});
+
 test('an app reads from the standbys, and reaches neither Patroni nor its etcd', async () => {
   const inApp = (script: string) => cluster.admin.ctl(['exec', 'shop', '--', 'bash', '-c', script]);
   assert.equal((await inApp('psql "${URL/@main:/@main.standby.mesh:}" -XAtc "SELECT pg_is_in_recovery()"')).stdout.trim(), 't');
@@ -93,7 +106,7 @@ test('a rotation and an update lose no write, and the update switches over once'
   await on.ctl('db', 'rotate', 'main');
   const timeline = async (): Promise<number> => Number.parseInt(await on.sql('SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)'), 16);
   const first = await timeline();
-  await on.ctl('rollout', 'restart', 'main', '--wait=900s');
+  await switchingOver(machineOf(await on.redundant()), () => on.ctl('rollout', 'restart', 'main', '--wait=900s'));
   await assertWorks();
   assert.equal(await timeline(), first + 1);
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { type Group, groupsOf, heavy, longest, nextGroup, shared } from './groups.ts';
+import { failovers, type Group, groupsOf, heavy, longest, nextGroup, shared } from './groups.ts';
 import { capabilities } from './tiers.ts';
 
 const group = (...files: string[]): Group[] => groupsOf(files, (file) => (file.includes('hiding') ? 'continueAfterExceptions(log)' : ''));
@@ -62,4 +62,10 @@ test('files on emulated machines run one at a time, with a longer time limit', (
   assert.ok(first && second && light);
   assert.deepEqual([first.name, first.limitMs / light.limitMs], ['e2e/vm/a.real.test.ts', 3]);
   assert.equal(nextGroup([second, light], [first], { processors: 8, isIdle: true }), undefined);
+});
+
+test('beside a file with a failover, another kind of cluster starts', () => {
+  const [first, ...waiting] = group('e2e/machines/a.real.test.ts', ...failovers);
+  assert.ok(first?.hasFailover);
+  assert.equal(nextGroup(waiting, [first], { processors: 2, isIdle: true })?.name, 'e2e/machines/a.real.test.ts');
 });

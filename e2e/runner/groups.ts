@@ -14,6 +14,8 @@ export interface Group {
   hasCluster: boolean;
   /** The tests keep all processors busy, so no other group runs beside them. */
   isHeavy: boolean;
+  /** The tests run a database with failover, whose timeouts two such groups would exceed on few processors. */
+  hasFailover: boolean;
   /** The runner kills the process after this time. The slowest file needs less than a third of it. */
   limitMs: number;
 }
@@ -26,9 +28,16 @@ export const heavy = [
   ...['faults', 'floods', 'grpc', 'large', 'soak'].map((name) => `mesh-agent/${name}.real.test.ts`),
 ];
 
+/** Only one of these files runs at a time. */
+export const failovers = [
+  ...['availability', 'availability-network', 'availability-restores', 'replicas'].map((name) => `e2e/machines/${name}.real.test.ts`),
+  'e2e/scenarios/apps/members.real.test.ts',
+];
+
 /** These start first, so that the run does not wait for one of them at its end. A file in this list has its own process. */
 export const longest = [
   ...heavy,
+  ...failovers,
   'e2e/scenarios/faults/kills.real.test.ts',
   'e2e/scenarios/faults/steps.real.test.ts',
   'agent/drivers/docker/mounts.real.test.ts',
@@ -79,7 +88,8 @@ export function groupsOf(files: readonly string[], read: (file: string) => strin
       isBackground: background.includes(name),
       hasCluster: /^e2e\/(scenarios|machines|load)\//.test(name),
       isHeavy: heavy.includes(name) || needsVm(name),
-      limitMs: (needsVm(name) ? 90 : 30) * 60_000,
+      hasFailover: failovers.includes(name),
+      limitMs: (needsVm(name) || failovers.includes(name) ? 90 : 30) * 60_000,
     }))
     .sort((one, other) => Number(other.isHeavy) - Number(one.isHeavy) || rank(one) - rank(other));
 }
@@ -98,5 +108,6 @@ export function nextGroup(
   if (running.length >= processors * (isIdle ? atOnce.most : atOnce.least)) return undefined;
   // Clusters that slow each other down run longer, and so need even more processor time.
   const mayStartCluster = running.filter(({ hasCluster }) => hasCluster).length < processors * atOnce.clusters;
-  return waiting.find(({ hasCluster }) => mayStartCluster || !hasCluster);
+  const mayStartFailover = !running.some(({ hasFailover }) => hasFailover);
+  return waiting.find(({ hasCluster, hasFailover }) => (mayStartCluster || !hasCluster) && (mayStartFailover || !hasFailover));
 }

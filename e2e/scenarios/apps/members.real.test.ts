@@ -173,7 +173,7 @@ test('the check passes with a warning while a setting lets a failover lose write
 test('a primary that gets its stop signal switches over first, and a seed that restarts founds nothing', async () => {
   await primaryAmong([0]);
   await docker(['stop', '--time=300', nameOf(0)]);
-  assert.match(await docker(['logs', nameOf(0)]), /asking Patroni for a switchover/);
+  assert.match(await docker(['logs', nameOf(0)]), /Patroni has switched over/);
   assert.ok((await Promise.all([1, 2].map((slot) => sql(slot, 'SELECT pg_is_in_recovery()')))).includes('f'));
   await primaryAmong([1, 2]);
   await docker(['start', nameOf(0)]);

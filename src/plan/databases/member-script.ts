@@ -39,25 +39,6 @@ export const memberFiles = {
   caughtUp: '/tmp/caught-up',
 };
 
-/**
- * Starts Patroni. Until 3.0.2, which Debian 12 has, a primary that returns from a cut overwrites the lock of its successor, whose writes
- * are then lost. Later versions compare the name in the lock first, as this does.
- */
-const launcher = `from patroni.version import __version__ as version
-if [int(part) for part in version.split('.')[:3]] < [3, 0, 3]:
-    from patroni.dcs.etcd3 import Etcd3, Etcd3Error, base64_encode
-    def update_leader(self):
-        lock = {'key': base64_encode(self.leader_path), 'value': base64_encode(self._name)}
-        try:
-            self.retry(self._do_refresh_lease, True)
-            leader = self.cluster and self.cluster.leader
-            if leader and leader.session == self._lease: return True
-            return bool(self.retry(self._client.txn, {**lock, 'target': 'VALUE'}, {'request_put': {**lock, 'lease': self._lease}}))
-        except Exception as error: raise Etcd3Error(str(error))
-    Etcd3._update_leader = update_leader
-from patroni.__main__ import main
-main()`;
-
 /** Clones a member. The data directory appears only once it is on the disk: a torn one might start, and become the primary. */
 const clone = `for word; do case $word in --connstring=*) from=\${word#*=} ;; --datadir=*) to=\${word#*=} ;; esac; done
 rm -rf "$to.new"
@@ -271,7 +252,7 @@ def start_patroni():
     }))
     logins = {f'PATRONI_{user}_{field}': value for user in ('SUPERUSER', 'REPLICATION')
               for field, value in (('USERNAME', 'postgres'), ('PASSWORD', PASSWORD))}
-    programs['patroni'] = subprocess.Popen([sys.executable, '-c', '''${launcher}''', '${memberFiles.patroni}'], env={**os.environ, **logins})
+    programs['patroni'] = subprocess.Popen(['patroni', '${memberFiles.patroni}'], env={**os.environ, **logins})
 `;
 
 const run = String.raw`
@@ -322,7 +303,7 @@ def switch_over():
     while time.monotonic() < deadline and all(program.poll() is None for program in programs.values()):
         if not streaming(patroni(LOCAL, '/primary') or {}): return
         say('asking Patroni for a switchover')
-        if patroni(LOCAL, '/switchover', 'POST', {'leader': NAME}, 30): return
+        if patroni(LOCAL, '/switchover', 'POST', {'leader': NAME}, 30): return say('Patroni has switched over')
         time.sleep(1)
 
 def stop(name):

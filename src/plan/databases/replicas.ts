@@ -12,8 +12,9 @@ export const memberCounts: readonly number[] = [3, 5];
 export const memberBuild = `apt-get update
 DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends patroni python3-etcd etcd-server etcd-client
 rm -rf /var/lib/apt/lists/*
-patroni --version
-ETCDCTL_API=3 etcdctl member add --help | grep -q learner || { echo 'failover needs etcd 3.4: use an image of Debian 12 or newer'; exit 1; }`;
+dpkg --compare-versions "$(patroni --version | cut -d ' ' -f 2)" ge 3.0.3 ||
+  { echo 'before Patroni 3.0.3, a returning primary takes the lock of its successor: use an image of Debian 13 or newer'; exit 1; }
+ETCDCTL_API=3 etcdctl member add --help | grep -q learner || { echo 'failover needs etcd 3.4: use an image of Debian 13 or newer'; exit 1; }`;
 
 /** Returns why a server can't have replicas; undefined if it can. */
 export function whyNoReplicas({ engine, image, service, version: [major = 0] }: Server): string | undefined {

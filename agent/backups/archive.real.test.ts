@@ -279,6 +279,7 @@ test("a standby's archive continues through its promotion, and the replaced prim
 test('one database is replaced while it has a session, runs no code as the administrator, and keeps its rights and the previous data', async () => {
   const server = await archived();
   await server.sql(`CREATE ROLE shop LOGIN; CREATE ROLE other LOGIN; CREATE DATABASE shop OWNER shop; REVOKE ALL ON DATABASE shop FROM PUBLIC;
+    CREATE DATABASE photoncloud_restore;
     \\connect shop shop
     CREATE FUNCTION plain() RETURNS boolean LANGUAGE sql AS 'SELECT NOT rolsuper FROM pg_roles WHERE rolname = session_user';
     CREATE TABLE rows (id serial CHECK (public.plain())); INSERT INTO rows DEFAULT VALUES`);

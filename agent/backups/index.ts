@@ -5,7 +5,7 @@ import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderHandler, OrderHandlers, OrderRun, OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
 import { replayInto, workOnArchive } from './archive.ts';
 import { backUp } from './backup.ts';
-import { commitRestore, prepareRestore, verify } from './restore.ts';
+import { commitRestore, prepareRestore, reportingCause, verify } from './restore.ts';
 import { Scratch } from './scratch.ts';
 import { type BackupContext, type BackupParts, cleanUp } from './session.ts';
 
@@ -31,8 +31,8 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
     if (step === 'commit') await commitRestore(context, run);
     await removeOf(run);
     if (step !== 'prepare') return undefined;
-    const prepare = run.order.archive ? replayInto : prepareRestore;
-    const result = await prepare(context, run).catch((error: unknown) => removeOf(run).then(() => Promise.reject(error)));
+    const preparing = run.order.archive ? reportingCause(run, () => replayInto(context, run)) : prepareRestore(context, run);
+    const result = await preparing.catch((error: unknown) => removeOf(run).then(() => Promise.reject(error)));
     await cleanUp(context, (id) => id === own);
     return result;
   };

@@ -45,7 +45,7 @@ const ofNode: readonly ErrorCode[] = ['api_denied', 'disk_full', 'engine_failed'
 
 export const verify = (context: BackupContext, run: OrderRun): Promise<Progress> => reportingCause(run, () => checkBackup(context, run));
 
-/** Runs a verification. Before it throws, it reports whether the backup may be the cause. */
+/** Runs a verification or a replay. Before it throws, it reports whether the backup may be the cause. */
 export async function reportingCause(run: OrderRun, check: () => Promise<Progress>): Promise<Progress> {
   try {
     return await check();

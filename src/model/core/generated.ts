@@ -4150,6 +4150,10 @@ export interface Move {
        * Slot of the service, in digits.
        */
       slot: string;
+      /**
+       * The replay has failed, and the archive may be the cause: not a lost node or a full disk, for example.
+       */
+      has_failed?: boolean;
     };
     /**
      * Name of a new volume that gets the data, or the prefix of several. Nothing stops, and no volume record changes.
@@ -4918,7 +4922,7 @@ export interface OrderStatus {
    */
   opened?: boolean;
   /**
-   * After a failed verification: its cause is not the backup, but a lock or a full disk, for example.
+   * After a failed verification or replay: its cause is not the backup, but a lock or a full disk, for example.
    */
   inconclusive?: boolean;
   /**
@@ -7291,7 +7295,7 @@ export interface OrderStatus1 {
    */
   opened?: boolean;
   /**
-   * After a failed verification: its cause is not the backup, but a lock or a full disk, for example.
+   * After a failed verification or replay: its cause is not the backup, but a lock or a full disk, for example.
    */
   inconclusive?: boolean;
   /**

@@ -381,8 +381,10 @@ test('replicas overwrite no setting of the user: it is kept, or named in a refus
   await assertRefused(context, () => replicate(context), /its own health check/);
   await edit(context, server, { health, extra_ports: [{ port: 9187 }] });
   await assertRefused(context, () => replicate(context), /its own extra_ports/);
+  await edit(context, server, { extra_ports: undefined, disconnect: { stop_after_s: 60 } });
+  await assertRefused(context, () => replicate(context), /all members would stop/);
   const timings = { interval_s: 7, start_period_s: 900 };
-  await edit(context, server, { health: { ...health, ...timings }, extra_ports: undefined, run: { ...run, stop_timeout_s: 200 } });
+  await edit(context, server, { health: { ...health, ...timings }, disconnect: undefined, run: { ...run, stop_timeout_s: 200 } });
   await replicate(context);
   const first = await read(context, server);
   assert.partialDeepStrictEqual(first, { health: timings, run: { stop_timeout_s: 200 } });

@@ -65,6 +65,8 @@ interface Done {
   status: OrderStatus;
   nowMs: number;
   epoch: number;
+  /** The archives of all slots of the server. */
+  all: readonly Archive[];
 }
 
 function newBase({ app, repository }: VolumeOrder, id: string, atMs: number): Base {
@@ -73,9 +75,11 @@ function newBase({ app, repository }: VolumeOrder, id: string, atMs: number): Ba
 }
 
 /** Adds what a restored store lacks. The node can forge it, so it counts only for the time after all recorded WAL. */
-function afterFind({ base: _failure, ...record }: Archive, { epoch, nowMs, order, status }: Done): Archive {
+function afterFind({ base: _failure, ...record }: Archive, { all, epoch, nowMs, order, status }: Done): Archive {
   const found = status.archive?.found ?? [];
-  const knownMs = Math.max(0, ...record.bases.map(({ at, wal }) => msOf(wal[0]?.until ?? at)));
+  // A new slot has recorded nothing itself.
+  const recorded = record.epoch === undefined ? all.flatMap(({ bases }) => bases) : record.bases;
+  const knownMs = Math.max(0, ...recorded.map(({ at, wal }) => msOf(wal[0]?.until ?? at)));
   const added = found
     .filter(({ id }) => !record.bases.some((one) => one.id === id))
     .map(({ at, id, wal }) => withWal(newBase(order, id, Math.max(msOf(at), knownMs)), wal, nowMs))

@@ -292,15 +292,16 @@ test('after the loss of its machine, the advice and recover use the archive inst
   }
 });
 
-test('recover takes the dump after two failed replays, but only if the dump is young enough itself', () => {
-  for (const [limitS, expected] of [
-    [dayS, [true, true, false]],
-    [1800, [true, true, true]],
+test('recover takes the dump after two failed replays, unless their cause is the node, or the dump is too old', () => {
+  for (const [limitS, inconclusive, expected] of [
+    [dayS, false, [true, true, false]],
+    [dayS, true, [true, true, true]],
+    [1800, false, [true, true, true]],
   ] as const) {
     const cluster = new Cluster({ recover: { max_age_s: limitS }, disconnect: { stop_after_s: 60 } });
     cluster.wait(600, 6);
     const [{ node_id: node } = assert.fail()] = cluster.instances('main');
-    cluster.answers = { restore: failure };
+    cluster.answers = { restore: { ...failure, inconclusive } };
     cluster.die(node);
     cluster.silentForMs.set(node, 1000 * hourS);
     cluster.wait(300, 6);
@@ -310,6 +311,30 @@ test('recover takes the dump after two failed replays, but only if the dump is y
       expected,
     );
   }
+});
+
+test('recover does not undo the restore of an earlier time', () => {
+  const cluster = new Cluster({ recover: { max_age_s: dayS }, disconnect: { stop_after_s: 60 } });
+  cluster.answers = { base: 'never', wal: 'never' };
+  cluster.restore('main');
+  cluster.wait(30, 2);
+  const [{ node_id: node } = assert.fail()] = cluster.instances('main');
+  cluster.die(node);
+  cluster.silentForMs.set(node, 1000 * hourS);
+  cluster.wait(300, 3);
+  assert.match(JSON.stringify(cluster.status('main')), /an operator has restored earlier data of main\/0/);
+});
+
+test('the node of a new slot cannot add times that another slot has archived', () => {
+  const { run } = newServer({ name: 'main' }, 'postgres:17', {})?.service ?? assert.fail();
+  const more = { placement: { max_per_node: 1 }, run: { ...run, volumes: run?.volumes?.map((one) => ({ ...one, per_slot: true })) ?? [] } };
+  const cluster = new Cluster(more);
+  const [{ from, until } = assert.fail()] = cluster.windows;
+  cluster.answers = { find: { archive: { found: [{ id: 'ffffffff', at: from, wal: { id: 'eeeeeeee', until } }] } } };
+  cluster.addServer('main', { ...more, replicas: 2 });
+  cluster.wait(30, 3);
+  const [, added = assert.fail()] = archivesOf(cluster.tables, 'main');
+  assert.equal(pointOf([added], cluster.tables, from), undefined);
 });
 
 test('after a restore of the store, nothing is deleted before a search, whose result counts only after the recorded times', () => {

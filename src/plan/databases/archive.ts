@@ -9,7 +9,16 @@ import { dayMs, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf, runOfSlot } from '#model/volumes/mounts.ts';
-import { archiveSuffix, type ArchiveWork, type Base, msOf, type Point, replayOf, verifiedSlotOf } from '#plan/backups/archives.ts';
+import {
+  archivesOf,
+  archiveSuffix,
+  type ArchiveWork,
+  type Base,
+  msOf,
+  type Point,
+  replayOf,
+  verifiedSlotOf,
+} from '#plan/backups/archives.ts';
 import { longestPruneMs } from '#plan/backups/prune.ts';
 import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { openRequests, type RequestResult, resultWrites } from '#plan/backups/requests.ts';
@@ -175,7 +184,8 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
   let next = record;
   let result: RequestResult | undefined;
   if (status?.state === 'done' && !isObsolete) {
-    next = recordAfter(record, { order, work, status, nowMs, epoch: tables.meta?.record.epoch ?? 0 });
+    const all = archivesOf(tables, record.service);
+    next = recordAfter(record, { order, work, status, nowMs, all, epoch: tables.meta?.record.epoch ?? 0 });
     result = { snapshot: order.snapshot };
   } else if (!isObsolete && !isInterrupted) {
     if (problem === undefined) return void turn.orders.push(order);

@@ -90,9 +90,9 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   if (node.entry?.record.api_port === undefined) return 'the node has no API port, at which the controller could check its machine';
   if (machine === 'answers') return 'the machine still answers at its address, so the instance may still run';
   if (machine !== 'silent' || !hasStopped(context, group)) return 'the instance may not have stopped yet';
-  // The WAL may be damaged. The dump has fewer writes, so the archive gets the first two attempts, and then every second one.
-  const takesDump = failed.length > 0 && failed.length % 2 === 0 && whyTooOld(context, fromBackup, lostMs) === undefined;
-  const move = takesDump ? fromBackup : newest;
+  // The dump has fewer writes, so it follows only on two replays that suggest damaged WAL.
+  const isDamaged = [last, failed.at(-2)].every((one) => one?.restore?.archive?.has_failed);
+  const move = isDamaged && whyTooOld(context, fromBackup, lostMs) === undefined ? fromBackup : newest;
   const key = context.key('move', move.service, move.move_id);
   const reason = `node ${node.id} is failed; ${slotName(slot)} is restored on ${move.to}`;
   planAction(
@@ -117,11 +117,17 @@ function fromArchive({ snapshot: { tables } }: PlanContext, move: Move): Move {
   return { ...move, restore: { ...move.restore, parts, at, archive: { service: archive.service, slot: archive.slot } } };
 }
 
+/** Checks whether a move has replaced data by that of a time that an operator chose. Backups from before it have what that has undone. */
+function returnsToPast({ phase, restore, trigger }: Move): boolean {
+  if (phase !== 'done' || trigger !== 'operator' || !restore || restore.as !== undefined || restore.is_source_off) return false;
+  return restore.at !== undefined || restore.parts.some(({ snapshot }) => snapshot !== undefined);
+}
+
 function endOf({ ended_at: at = '' }: Move): number {
   return parseTimestamp(at) ?? 0;
 }
 
-/** Returns why the data of the move is not within the `recover.max_age_s` of its service; undefined if it is. */
+/** Returns why the data of the move is outdated, by `recover.max_age_s` or by a restore; undefined if it is not. */
 function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, lostMs: number): string | undefined {
   for (const part of restore?.parts ?? []) {
     const limitS = tables.services.get(part.service)?.record.recover?.max_age_s;
@@ -130,6 +136,8 @@ function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, los
     if (atMs === undefined) return `${slotName(part)} has no backup`;
     if (lostMs - atMs > 1000 * limitS)
       return `the backup of ${slotName(part)} was ${age(lostMs - atMs)} old at the loss (recover.max_age_s)`;
+    if (movesOf(tables).some(({ record }) => concerns(record, part) && returnsToPast(record) && endOf(record) > atMs))
+      return `an operator has restored earlier data of ${slotName(part)} since its last backup`;
   }
   return undefined;
 }

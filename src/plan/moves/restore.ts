@@ -47,7 +47,7 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   const cancelled = whyCancelled(step, restore);
   if (cancelled !== undefined) return end(step, 'cancelled', cancelled);
   const problem = whyFailed(step, restore, group, orders);
-  if (problem !== undefined) return end(step, 'failed', problem);
+  if (problem !== undefined) return end({ ...step, move: withFailedReplay(move, restore, orders) }, 'failed', problem);
   if (move.from !== move.to && restore.as === undefined) reserve(context, group, move.to);
   if ((move.phase ?? 'pending') === 'pending') return begin(step, restore);
   const isSafe = move.trigger !== 'recover' || machineStateOf(context, move.from ?? '') === 'silent';
@@ -57,6 +57,12 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   if (move.phase === 'copying')
     return write(step, { ...move, slots, phase: 'stopping', stopped_at: timestamp(nowMs), restore: { ...restore, holds: true } });
   return runningUsers(tables, group).length === 0 ? switchOver(step, restore, group, orders) : move;
+}
+
+/** Notes in a move from an archive if that may have caused its failure. */
+function withFailedReplay(move: Move, restore: Restore, orders: readonly Entry<VolumeOrder>[]): Move {
+  const isRefuted = orders.map(({ record }) => statusOfStep(record)).some((status) => status?.state === 'failed' && !status.inconclusive);
+  return restore.archive && isRefuted ? { ...move, restore: { ...restore, archive: { ...restore.archive, has_failed: true } } } : move;
 }
 
 function whyCancelled({ context, move: { desired, from = '', trigger } }: Step, restore: Restore): string | undefined {

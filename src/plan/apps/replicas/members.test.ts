@@ -105,6 +105,20 @@ test('a first replicated revision that fails does not return to the single serve
   assert.deepEqual([cluster.status('db')?.rollout?.state, cluster.assignments('db').map(({ run }) => run?.image)], ['failed', ['app:2']]);
 });
 
+test('the first members keep running while the image of a second replicated revision is built', () => {
+  const cluster = new RestoringCluster([withData('db')]);
+  cluster.becomesReady = () => false;
+  cluster.put('service', serverOf());
+  cluster.wait(30);
+  cluster.ends = ({ task }) => (task === 'build' ? undefined : 'done');
+  cluster.put('service', { ...serverOf(), run: { ...serverOf().run, build: { script: 'true' } } });
+  cluster.wait(30);
+  assert.deepEqual(
+    cluster.assignments('db').map(({ desired, run }) => [run?.image, desired]),
+    [['app:2', 'running']],
+  );
+});
+
 test('an update replaces one member at a time, the primary last, and none is a seed', () => {
   const cluster = new Members(3);
   cluster.put('service', serverOf('app:3'));

@@ -106,7 +106,8 @@ function afterRequest(input: RolloutInput): RolloutState {
   // Only a complete rollout with replicas has proved that its revision works.
   const isProven = state === 'complete' && previous === undefined;
   const fallback = input.revisions?.get(recorded.revision)?.record.followed?.has_data ? undefined : previous;
-  if (recorded.revision !== revision) return beginRollout(input, isProven ? recorded.revision : fallback);
+  if (recorded.revision !== revision)
+    return beginRollout(input, isProven || hasBegunReplicas(input, recorded) ? recorded.revision : fallback);
   if (state === 'complete') return isProven || input.replicas === 0 ? recorded : beginRollout(input, previous);
   const isEdited = service.modRevision > (status?.record.observed_mod_revision ?? 0) && followedOf(input)?.from === undefined;
   if (state === 'failed' || state === 'rolled_back') return isEdited ? beginRollout(input, previous) : recorded;
@@ -117,6 +118,12 @@ function afterRequest(input: RolloutInput): RolloutState {
   }
   // The duration of the pause does not count.
   return state === 'paused' && !isPaused ? { ...recorded, state: 'progressing', deadline: deadlineOf(input) } : recorded;
+}
+
+/** Checks whether the members of a rollout run in place of a single server, which cannot read their volume. */
+function hasBegunReplicas({ revisions, running }: RolloutInput, { from_revision: previous, revision }: RolloutState): boolean {
+  const isReplicated = (one: string): boolean => replicatedVolumeOf(revisions?.get(one)?.record.spec.run) !== undefined;
+  return previous !== undefined && !isReplicated(previous) && isReplicated(revision) && running.includes(revision);
 }
 
 function beginRollout(input: RolloutInput, previous: string | undefined): RolloutState {

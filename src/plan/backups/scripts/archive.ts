@@ -135,7 +135,8 @@ sql <<'SQL'
 ALTER ROLE CURRENT_USER PASSWORD :'password';
 SQL
 if [ "$database" ]; then
-  sql -c "ALTER DATABASE \"$database\" RENAME TO ${loadedName}"
+  # Another restore may have been under way at that time.
+  sql -c 'SET client_min_messages = warning' -c 'DROP DATABASE IF EXISTS ${loadedName}' -c "ALTER DATABASE \"$database\" RENAME TO ${loadedName}"
   oid=$(date +%s)
   pg_dump --no-password --no-tablespaces --format=custom --compress=0 --file="$dump/$oid.dump" ${loadedName}
   echo "$oid ${loadedName}" >"$dump/databases"; echo 'SELECT;' >"$dump/globals.sql"

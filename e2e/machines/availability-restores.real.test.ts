@@ -10,7 +10,7 @@ import type { Archive } from '#model/core/generated.ts';
 import { addAptPostgres, aptPostgresImage, type AptRepository, serveApt } from './apt.ts';
 import { archivedOn, s3Input } from './archives.ts';
 import { operatorOn, smallServer } from './availability.ts';
-import { clusterBackupAfter } from './backups.ts';
+import { clusterBackupOfNow } from './backups.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { appOf, psql, wait } from './databases.ts';
 import { type Machine, onAll } from './machine.ts';
@@ -123,9 +123,8 @@ test('a restore to a time before the replicas ends with three members, whose arc
 });
 
 test('after the loss of all machines, one new machine restores a write that the archive of slot 0 lacks', async () => {
-  const since = new Date().toISOString();
   await on.ctl('backup', 'run', 'main');
-  await clusterBackupAfter(cluster.first, since);
+  await clusterBackupOfNow(cluster.first);
   await on.ctl('node', 'drain', (await on.server()).members?.[0]?.node_id ?? assert.fail(), wait);
   await failedOver();
   const at = await insert('last');

@@ -15,6 +15,14 @@ export async function clusterBackupAfter(machine: Machine, time: string): Promis
   });
 }
 
+/** Waits until a target has a backup of the cluster with all records up to now. It changes one, as only a change causes a backup. */
+export async function clusterBackupOfNow(machine: Machine): Promise<void> {
+  // A backup from earlier in this second would have the same time.
+  const since = (await machine.must('sleep 1; date --utc +%FT%T')).trim();
+  await machine.must(`photoncloud-ctl node label ${machine.name} changed=${Date.now()}`);
+  await clusterBackupAfter(machine, since);
+}
+
 export type BackupCommands = ReturnType<typeof backupCommands>;
 
 export function backupCommands({ admin, first }: InstalledCluster) {

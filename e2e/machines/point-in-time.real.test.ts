@@ -6,7 +6,7 @@ import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningS3, startS3 } from '#e2e/harness/servers/s3.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import { archivedOn, s3Input } from './archives.ts';
-import { alertsOn, clusterBackupAfter, receiveAlerts } from './backups.ts';
+import { alertsOn, clusterBackupOfNow, receiveAlerts } from './backups.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { appOf, containerOf, postgres, psql, small, wait } from './databases.ts';
 import { addDatabaseImages } from './images.ts';
@@ -92,9 +92,8 @@ test('after a restore in place, the rotated password works, the previous data st
 });
 
 test('after the loss of all machines, the archive has the writes after the last dump and the last backup of the cluster', async () => {
-  const since = new Date().toISOString();
   await ctl('backup run main');
-  await clusterBackupAfter(machine, since);
+  await clusterBackupOfNow(machine);
   await asApp('shop', 'INSERT INTO rows VALUES (0)');
   const at = await asApp('shop', 'SELECT clock_timestamp()');
   await asApp('shop', 'DROP TABLE rows');

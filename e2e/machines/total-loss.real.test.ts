@@ -6,7 +6,7 @@ import { quote } from '#install/ssh/shell.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningS3, s3Keys, startS3 } from '#e2e/harness/servers/s3.ts';
 import { call, serviceOf } from '#e2e/scenarios/support.ts';
-import { clusterBackupAfter } from './backups.ts';
+import { clusterBackupAfter, clusterBackupOfNow } from './backups.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
 import { containerOf, postgres, psql, small, wait } from './databases.ts';
 import { addDatabaseImages, busyboxImage } from './images.ts';
@@ -85,9 +85,8 @@ test('the first target gets the backup of the cluster without a setting, and aga
   await inside(first, 'shop-thumbs', 'echo thumb >/thumbs/a');
   await ctl('backup run shop-thumbs');
   acknowledged = (await waitFor('rows', () => inside(writing, 'shop-writer', 'cat /tmp/acknowledged'))).trim().split('\n');
-  const since = new Date().toISOString();
   await ctl('backup run main');
-  await clusterBackupAfter(first, since);
+  await clusterBackupOfNow(first);
 });
 
 test('wrong keys are refused, and nothing is written', async () => {

@@ -6,7 +6,8 @@ import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/proble
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { type ClusterStatus, summarizeCluster } from '#plan/explain/status/status.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { inspectStore, withoutSilent } from '#ops/store/inspect.ts';
+import { inspectStore } from '#ops/store/inspect.ts';
+import { withoutOverdue } from '#plan/nodes/silent.ts';
 import { lastReadable } from '#ops/store/history.ts';
 import { checkExists, readRecords } from '#ops/store/read.ts';
 import { readCluster } from '#ops/store/snapshot.ts';
@@ -38,7 +39,7 @@ async function readFacts(context: OpContext): Promise<ProblemFacts & { revision:
     leader: kvs.find(({ key }) => key === leaderKey(clusterId))?.value,
     revision,
     nowMs: context.clock.now(),
-    all: await withoutSilent(context, all),
+    all: withoutOverdue(all, context.clock.now(), isKnown(access) && access.value.isFull),
     strays: kvs.filter(({ key }) => !parseKey(clusterId, key) && !key.startsWith(own)).map(({ key }) => key),
     waiting: machines.filter(({ decision }) => decision === undefined).length,
     previousMeta: previous?.entry.record as ClusterMeta | undefined,

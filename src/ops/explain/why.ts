@@ -5,13 +5,13 @@ import type { Kind } from '#model/core/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { isKnown } from '#plan/core/finding.ts';
 import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
 import { hostCertificates } from '#plan/explain/why/https.ts';
 import type { Explanation, WhySubject } from '#plan/explain/why/parts.ts';
 import { explain } from '#plan/explain/why/why.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { inspectStore, withoutSilent } from '#ops/store/inspect.ts';
+import { isStoreFull } from '#ops/store/inspect.ts';
+import { withoutOverdue } from '#plan/nodes/silent.ts';
 import { kindOf, parseIds } from '#ops/store/kinds.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
@@ -22,9 +22,8 @@ import { readSnapshot } from '#ops/store/snapshot.ts';
  * @role viewer for stacks
  */
 export async function explainSubject(context: OpContext, input: { subject: string }): Promise<Explanation> {
-  const access = await inspectStore(context, (store) => store.state());
-  const storeFull = isKnown(access) && access.value.isFull;
-  const { all, snapshot, events, leader } = await readSnapshot(context, withoutSilent);
+  const storeFull = await isStoreFull(context);
+  const { all, snapshot, events, leader } = await readSnapshot(context, (stored, nowMs) => withoutOverdue(stored, nowMs, storeFull));
   const subject = subjectOf(snapshot.tables, input.subject);
   const denied = deniedCalls(all, snapshot.nowMs);
   const certificates = hostCertificates(all, snapshot.nowMs);

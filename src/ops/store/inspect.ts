@@ -1,7 +1,5 @@
 // Asks the store about itself, if the caller of an operation can.
-import type { ParsedEntry } from '#model/store/entry.ts';
 import { isKnown, type Known } from '#plan/core/finding.ts';
-import { withoutOverdue } from '#plan/nodes/silent.ts';
 import type { OpContext, StoreInspector } from '#ops/core/context.ts';
 import { known } from './known.ts';
 
@@ -11,10 +9,8 @@ export async function inspectStore<T>({ inspector }: OpContext, ask: (inspector:
   return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor store with direct access to the store' };
 }
 
-/** Returns the entries as `withoutOverdue` does, unless the store is full: it then takes no heartbeats. */
-export async function withoutSilent(context: OpContext, all: ParsedEntry[]): Promise<ParsedEntry[]> {
-  const current = withoutOverdue(all, context.clock.now());
-  if (current.length === all.length) return all;
+/** Returns whether the store is known to be full. */
+export async function isStoreFull(context: OpContext): Promise<boolean> {
   const state = await inspectStore(context, (store) => store.state());
-  return isKnown(state) && state.value.isFull ? all : current;
+  return isKnown(state) && state.value.isFull;
 }

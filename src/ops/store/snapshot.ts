@@ -21,11 +21,11 @@ export function readCluster(context: OpContext): Promise<{ kvs: KeyValue[]; revi
 /** Reads the cluster as the planner's snapshot. `leader`: the value of the leader key. `select`: chooses the entries that count. */
 export async function readSnapshot(
   context: OpContext,
-  select?: (context: OpContext, all: ParsedEntry[]) => Promise<ParsedEntry[]>,
+  select = (all: ParsedEntry[], _nowMs: number): ParsedEntry[] => all,
 ): Promise<{ all: ParsedEntry[]; snapshot: ClusterSnapshot; events: Entry<Event>[]; leader: string | undefined }> {
   const { clock, clusterId } = context;
   const { all: stored, kvs, revision } = await readCluster(context);
-  const all = select ? await select(context, stored) : stored;
+  const all = select(stored, clock.now());
   const tables = emptyTables(clusterId);
   const events: Entry<Event>[] = [];
   for (const parsed of all) {

@@ -7,9 +7,10 @@ import { toleratedMs } from './clock-skew.ts';
 
 /**
  * Returns the entries without the liveness of agents whose heartbeat is overdue: a store that regains its quorum renews all leases, even
- * those of dead machines.
+ * those of dead machines. A full store takes no heartbeats, so none is overdue.
  */
-export function withoutOverdue(all: readonly ParsedEntry[], nowMs: number): ParsedEntry[] {
+export function withoutOverdue(all: readonly ParsedEntry[], nowMs: number, isStoreFull = false): ParsedEntry[] {
+  if (isStoreFull) return [...all];
   const nodes = byId(all, 'node');
   // Agents vary the pause by a tenth.
   const dueMs = 1100 * timingsOf(validRecordsOf(all, 'cluster')[0]).heartbeat_s + toleratedMs;

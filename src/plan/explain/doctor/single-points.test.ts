@@ -181,6 +181,7 @@ test('what could not be read is listed as not checked', () => {
     singlePointsOf(...input).reduce((all, one) => all + one.message, '');
   assert.equal(messagesOf(cluster.snapshot(), { unknown: 'no answer', next: 'retry' }, []), 'not checked: no answer');
   assert.match(messagesOf({ ...cluster.snapshot(), isPartial: true }, { value: three }, []), /^not checked: your roles/);
+  assert.match(messagesOf({ ...cluster.snapshot(), storeFull: true }, { value: three }, []), /^not checked: the store is full/);
   cluster.putText(cluster.key('service', 'web'), '{');
   assert.match(pointsOf(cluster).join(), /^records: not checked: .*services\/web is invalid$/);
 });

@@ -31,10 +31,11 @@ const beyondStacks = {
   unknown: 'your roles hide the machines and other stacks',
   next: 'an operator runs photoncloud-ctl doctor availability',
 };
+const outdated = { unknown: 'the store is full, so no node can report its state', next: 'photoncloud-ctl doctor store' };
 
 /** Returns the single points of failure, from the control plane to the data. `voters`: the members of the store. */
 export function singlePointsOf(
-  { isPartial, nowMs, tables }: Pick<ClusterSnapshot, 'isPartial' | 'nowMs' | 'tables'>,
+  { isPartial, nowMs, storeFull, tables }: Pick<ClusterSnapshot, 'isPartial' | 'nowMs' | 'tables'> & { storeFull?: boolean },
   voters: Known<readonly Voter[]>,
   certificates: readonly HostCertificate[],
 ): SinglePoint[] {
@@ -50,6 +51,7 @@ export function singlePointsOf(
         ...addressPoints(tables, nowMs),
       ];
   return [
+    ...(storeFull ? [unchecked('records', outdated)] : []),
     ...ofMachines,
     ...portPoints(services),
     ...replicaPoints(tables, free),

@@ -12,6 +12,7 @@ import { isRemote } from '#plan/backups/repository.ts';
 import { type RestServer, serveRest } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { findProgram } from '#platform/system/exec.ts';
+import { ResticUnfinished } from '#platform/system/restic.ts';
 import { openRepository } from '#store/secrets/backups.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { SecretsApi } from '#controller/secrets/secrets-api.ts';
@@ -67,7 +68,10 @@ export class Repositories {
         .add(() => repository.open(task))
         .then(
           () => ({ status: 200, body: [] }),
-          (error: unknown) => (error instanceof PhotonError ? { status: 424, reason: error.explain(), body: [] } : Promise.reject(error)),
+          (error: unknown) => {
+            if (!(error instanceof PhotonError)) throw error;
+            return { status: error instanceof ResticUnfinished ? 502 : 424, reason: error.explain(), body: [] };
+          },
         );
     };
     const listener = createServer({ requestTimeout: 0, keepAliveTimeout: 0 }, (request, response) => {

@@ -10,7 +10,7 @@ import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { createScratch, freePort, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningS3, s3Keys, startS3 } from '#e2e/harness/servers/s3.ts';
 import type { PhotonError } from '#model/core/errors.ts';
-import { Restic, type ResticKeys, type ResticOptions } from './restic.ts';
+import { Restic, type ResticKeys, type ResticOptions, ResticUnfinished } from './restic.ts';
 
 let s3: RunningS3;
 let scratch: Scratch;
@@ -87,8 +87,10 @@ for (const [version, program] of Object.entries(versions)) {
       assert.ok(!existsSync(`${scratch.dir}/missing`));
     });
 
-    test('a server that is down', async () => {
-      await failsWith(open(`http://127.0.0.1:${await freePort()}/bucket`).open('write'), /could not open .*connection refused/);
+    test('a server that is down, without blaming the data', async () => {
+      const opening = open(`http://127.0.0.1:${await freePort()}/bucket`).open('write');
+      await failsWith(opening, /could not open .*connection refused/);
+      await assert.rejects(opening, ResticUnfinished);
     });
 
     test('a wrong password, and damaged data', async () => {

@@ -94,6 +94,7 @@ const incompleteCode = 3;
 const noBucket = /bucket does not exist|NoSuchBucket/i;
 const refusedKeys = /access denied|access key id|signature .* does not match|permission denied \(/i;
 const noRepository = /repository does not exist|key does not exist|no such file|file does not exist/i;
+const serverFailed = /unexpected HTTP response \(5\d\d\)|server response unexpected: 5\d\d|connection refused/i;
 
 /** The first that matches explains a failure. */
 const causes: [pattern: RegExp, why: string, next: string][] = [
@@ -108,7 +109,7 @@ const causes: [pattern: RegExp, why: string, next: string][] = [
   ],
 ];
 
-/** A command was killed, timed out, or could not begin. That says nothing about the data in the repository. */
+/** A command was killed, timed out, or could not reach its target. That says nothing about the data in the repository. */
 export class ResticUnfinished extends PhotonError {}
 
 /** Another restic holds the lock that a command needs. */
@@ -233,7 +234,8 @@ export class Restic {
     const [, why, next] = causes.find(([pattern]) => pattern.test(said)) ?? [];
     const words = [...new Set(lines)].filter((line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]+$)/.test(line));
     const text = why ?? (words.slice(-3).join('; ').slice(0, 500) || `restic ended with ${code ?? 'a signal'}`);
-    return this.#failure(verb, withoutKeys(text, this.#keys), next, code === null && !why ? ResticUnfinished : PhotonError);
+    const isUnfinished = !why && (code === null || verb === 'open' || serverFailed.test(said));
+    return this.#failure(verb, withoutKeys(text, this.#keys), next, isUnfinished ? ResticUnfinished : PhotonError);
   }
 
   #failure(verb: string, why: string, next?: string, kind = PhotonError): PhotonError {

@@ -7,7 +7,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Backup, Node } from '#model/core/generated.ts';
 import { quote } from '#install/ssh/shell.ts';
-import { clusterBackupAfter } from './backups.ts';
+import { clusterBackupOfNow } from './backups.ts';
 import { type InstalledCluster, installCluster, installPrograms, joinCommand } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';
@@ -123,9 +123,7 @@ test('the machine returns after its node was deleted: its copies stay, are diver
 test('the controller and cluster backup save the cluster in the target, where restic alone finds it', async () => {
   recoveryKey = /AGE-SECRET-KEY-1\w+/.exec(await ctl('cluster recovery-key'))?.[0] ?? assert.fail('no key was printed');
   // The controller must not write to the repository during the next commands.
-  const since = new Date().toISOString();
-  await ctl(`node label ${first.name} changed=yes`);
-  await clusterBackupAfter(first, since);
+  await clusterBackupOfNow(first);
   const printed = await ctl('cluster backup /tmp/prod.age --target nas');
   await nas.must(/without the cluster: (.*)/.exec(printed)?.[1] ?? assert.fail(printed));
   file = Buffer.from(await nas.must('base64 /tmp/prod.age'), 'base64');

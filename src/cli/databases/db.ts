@@ -12,7 +12,7 @@ import { positiveNumber, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { printResult, printText, progressContext } from '#cli/output/result.ts';
+import { printResult, printText, printWarnings, progressContext } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 import { printWritten } from '#cli/output/written.ts';
@@ -93,6 +93,7 @@ function addRestore(db: Command): void {
     .runOnService(async (context, name, { as, at: time, database, machineIsOff }) => {
       const started = await context.ops.startDatabaseRestore({ server: name, at: time, as, database, isMachineOff: machineIsOff });
       const { at, kept_as: kept, server } = started;
+      printWarnings(context, started);
       const { code } = await showChange(context, server, started);
       if (code !== exitCodes.done) return code;
       const place = kept === undefined ? 'on its node; see: photoncloud-ctl volume list' : `in the database ${kept}`;

@@ -475,14 +475,21 @@ test('a restore that cannot succeed is refused, and writes nothing', async () =>
   await assertRefused(context, restore({}), /it ran postgres:17 at that time/);
 });
 
-test('a restore into a new server keeps the placement of its source', async () => {
+test('a restore into a new server keeps the limits of its source, and warns of a failed verification', async () => {
   const context = await start();
   await putArchive(context, server);
-  await putAs(context, keyOf('demo', 'node', 'n2'), { node_id: 'n2', ip: '10.0.0.2', state: 'active' });
+  await putAs(context, keyOf('demo', 'node', 'n2'), { node_id: 'n2', ip: '10.0.0.2', state: 'active', api_port: 9102 });
   await putAlive(context, 'n2');
   await edit(context, server, { placement: { roles: ['trusted'] } });
   const restore = () => ops.startDatabaseRestore(context, { server, at: '2025-12-01T08:30:00Z', as: 'old' });
-  await assertRefused(context, restore, /no node can take it.*trusted/);
+  await assert.rejects(restore, { message: /no node can take it.*trusted/, next: /the placement of main/ });
+  await edit(context, server, { placement: {}, mtls_required: true, backup: { target: 'far' } });
+  const { record: archive } = await readValid(context, 'archive', [server, '0']);
+  const bases = archive.bases.map((base) => ({ ...base, has_failed: true }));
+  await putAs(context, keyOf('demo', 'archive', server, '0'), { ...archive, bases });
+  assert.match((await restore()).warnings.join(), /a verification could not replay/);
+  const { backup, mtls_required: needsTls } = await read(context, 'old');
+  assert.deepEqual([backup, needsTls], [{ target: 'far' }, true]);
 });
 
 test('a restore into a new server is described as one of its source', () => {

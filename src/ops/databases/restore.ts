@@ -12,7 +12,7 @@ import { isRemote } from '#plan/backups/repository.ts';
 import { hasVersionOf, whyNoArchive } from '#plan/databases/archive.ts';
 import { recordsIn } from '#plan/databases/change.ts';
 import { databasesOn, newServer, type Server, sqlNameOf } from '#plan/databases/records.ts';
-import { keptNameOf, restoringSlotsOf, restorePointOf } from '#plan/databases/restore-steps.ts';
+import { inheritedByCopy, keptNameOf, restoringSlotsOf, restorePointOf, warningsOn } from '#plan/databases/restore-steps.ts';
 import { requestRestore } from '#plan/moves/restore-request.ts';
 import { createContext, type PlanContext } from '#plan/placement/context.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
@@ -39,6 +39,7 @@ export interface StartedRestore extends RequestedChange {
   at: string;
   /** With `database`: the new name of the one that it replaces. */
   kept_as?: string;
+  warnings: string[];
 }
 
 /**
@@ -58,8 +59,9 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
   const isSame = ({ restore: open }: DatabaseChange): boolean =>
     open?.at === at && open.from === restore.from && open.database === database;
   const last = await readLastChange(context, name, isSame);
-  const started = (change: RequestedChange): StartedRestore => ({
+  const started = (change: RequestedChange, warnings: string[] = []): StartedRestore => ({
     ...change,
+    warnings,
     server: name,
     at,
     ...(database !== undefined && { kept_as: keptNameOf(change.request_id, database) }),
@@ -71,13 +73,7 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
   // A failed restore leaves its new server stopped, and without data.
   const isLeft = last.change?.restore?.from === from && !tables.volumes.has(name) && tables.services.get(name)?.record.stopped;
   const isNew = as !== undefined && !isLeft;
-  // The copy of the data goes to no node, caller or target from which its source is kept.
-  const { backup, mtls_required: needsTls, placement } = source.service;
-  const inherited = {
-    ...(backup && { backup }),
-    ...(needsTls !== undefined && { mtls_required: needsTls }),
-    ...(placement && { placement }),
-  };
+  const inherited = inheritedByCopy(source.service);
   if (isNew) {
     if (tables.services.has(name) || tables.volumes.has(name))
       throw new PhotonError('already_exists', 'exists already, or has left data', {
@@ -93,7 +89,7 @@ export async function startDatabaseRestore(context: SecretsContext, input: Datab
   if (isNew)
     checkWritten(await writeServer(context, { image: point.base.image, name: as, stack, resources }, { ...inherited, stopped: true }));
   const request = { request_id: context.random.hex(3), restore: { ...restore, ...(whole && { move_id: whole.move.move_id }) } };
-  return started(await requestChange(context, { ...source.service, name }, last, request, whole && [whole.write]));
+  return started(await requestChange(context, { ...source.service, name }, last, request, whole && [whole.write]), warningsOn(point));
 }
 
 function refusalOf(name: string, at: string, why: string, next: string): PhotonError {
@@ -135,7 +131,9 @@ function moveOf(context: PlanContext, service: string, { archive, at, target }: 
   const move = requestRestore(context, { ...request, trigger: 'operator', is_source_off: isMachineOff }, underWay);
   if ('advice' in move) {
     const advice = move.advice.replace(/backup restore \S+/, `db restore ${service} --at ${at}`);
-    throw refusalOf(service, at, move.problem, advice.charAt(0).toUpperCase() + advice.slice(1));
+    const isCopy = service !== archive.service && tables.services.get(service)?.record.placement;
+    const hint = isCopy ? `. It has the placement of ${archive.service}, which you can change first` : '';
+    throw refusalOf(service, at, move.problem, advice.charAt(0).toUpperCase() + advice.slice(1) + hint);
   }
   if (move.volumes?.length !== 1) throw refusalOf(service, at, 'it has further volumes', 'Restore it as a new server, with --as NAME');
   return move;

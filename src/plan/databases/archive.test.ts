@@ -313,17 +313,24 @@ test('recover takes the dump after two failed replays, unless their cause is the
   }
 });
 
-test('recover does not undo the restore of an earlier time', () => {
-  const cluster = new Cluster({ recover: { max_age_s: dayS }, disconnect: { stop_after_s: 60 } });
-  cluster.answers = { base: 'never', wal: 'never' };
-  cluster.restore('main');
-  cluster.wait(30, 2);
-  const [{ node_id: node } = assert.fail()] = cluster.instances('main');
-  cluster.die(node);
-  cluster.silentForMs.set(node, 1000 * hourS);
-  cluster.wait(300, 3);
-  assert.match(JSON.stringify(cluster.status('main')), /an operator has restored earlier data of main\/0/);
-});
+for (const condition of ['a minute later', 'two days later', 'after the loss of another machine'])
+  test(`recover does not undo the restore of an earlier time, ${condition}`, () => {
+    const cluster = new Cluster({ recover: { max_age_s: 7 * dayS }, disconnect: { stop_after_s: 60 } });
+    const lose = (): void => {
+      const { node_id: node } = cluster.tables.volumes.get('main')?.get('0')?.record ?? assert.fail();
+      cluster.die(node);
+      cluster.silentForMs.set(node, 1000 * hourS);
+    };
+    cluster.addNode('c', { api_port: 9102 });
+    cluster.answers = { '': 'never', base: 'never', wal: 'never' };
+    if (condition.includes('loss')) lose();
+    cluster.restore('main', {}, { is_source_off: true });
+    cluster.wait(30, 2);
+    if (condition.includes('days')) cluster.wait(dayS, 2);
+    lose();
+    cluster.wait(300, 3);
+    assert.match(JSON.stringify(cluster.status('main')), /an operator has restored earlier data of main\/0/);
+  });
 
 test('the node of a new slot cannot add times that another slot has archived', () => {
   const { run } = newServer({ name: 'main' }, 'postgres:17', {})?.service ?? assert.fail();

@@ -30,7 +30,7 @@ export function whyNoReplicas({ engine, image, service, version: [major = 0] }: 
   if (ports.length > 0 || subsets)
     return 'it has its own extra_ports or subsets, which other services would no longer reach. Remove these fields';
   if (service.disconnect?.stop_after_s !== undefined)
-    return 'with disconnect.stop_after_s, all members would stop while the store is down. Remove that field, and recover';
+    return 'with disconnect.stop_after_s, all members would stop while the store is down. Remove the fields stop_after_s and recover';
   if (run.publish ?? run.host_port) return 'its published port would lead to one member, and not to the primary. Use a TCP route';
   if (run.sandbox?.read_only_root) return 'a member writes to /tmp, which sandbox.read_only_root forbids';
   return run.volumes?.some(({ target }) => target === engine.dataPath(major)) ? undefined : 'it has no volume at its data directory';

@@ -5,7 +5,7 @@ import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
-import { archivesOf, outsideWindow, type Point, pointOf, replayOf } from '#plan/backups/archives.ts';
+import { archivesOf, msOf, outsideWindow, type Point, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { approachOf } from '#plan/backups/slot-data.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -41,6 +41,17 @@ export function restoringSlotsOf({ nodes, snapshot: { tables } }: PlanContext, n
 export function restorePointOf(tables: ClusterTables, service: string, at: string, slots: readonly string[]): Point | undefined {
   const archives = archivesOf(tables, service).sort((a, b) => Number(slots.includes(b.slot)) - Number(slots.includes(a.slot)));
   return pointOf(archives, tables, at);
+}
+
+/** Returns the warnings before a restore to a point. */
+export function warningsOn({ at, base }: Point): string[] {
+  const isRefuted = base.has_failed && msOf(at) > msOf(base.verified_until);
+  return isRefuted ? ['a verification could not replay the archive of that time, so the restore may fail too'] : [];
+}
+
+/** Returns the fields that a new server takes from its source: the copy goes to no node, caller or target from which that is kept. */
+export function inheritedByCopy({ backup, mtls_required: needsTls, placement }: Service): Partial<Service> {
+  return { ...(backup && { backup }), ...(needsTls !== undefined && { mtls_required: needsTls }), ...(placement && { placement }) };
 }
 
 const failure = ({ change, restore }: Restoring, why: string): Step =>

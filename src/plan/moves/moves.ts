@@ -11,7 +11,7 @@ import { missingCopies } from '#plan/volumes/copies.ts';
 import { advanceMove } from './advance.ts';
 import { drainData } from './drains.ts';
 import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf, usesOldCopy } from '#plan/volumes/move-record.ts';
-import { recoverData } from './recover.ts';
+import { outdatesBackups, recoverData } from './recover.ts';
 import { advanceRestore } from './restore.ts';
 import { advanceClone, advanceRevert } from './revert.ts';
 
@@ -84,5 +84,6 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
   // A drain or a recovery remembers by it what not to try again.
   const source = context.nodes.get(from ?? '');
   const isNeeded = move.phase !== 'done' && (source.intent === 'draining' || (move.desired === 'cancelled' && source.state === 'failed'));
-  if (!isNeeded && nowMs >= endedMs + keptMs) planAction(context, 'move_forget', key, 'it ended a day ago', [remove(entry)]);
+  if (!isNeeded && nowMs >= endedMs + keptMs && !outdatesBackups(tables, move))
+    planAction(context, 'move_forget', key, 'it ended a day ago', [remove(entry)]);
 }

@@ -10,6 +10,7 @@ import { pointAfterDump } from '#plan/backups/archives.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { sourcesOf } from '#plan/backups/slot-data.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { heldUntilMs, lostSinceOf, stoppedAfterS } from '#plan/nodes/disconnect.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
@@ -119,8 +120,16 @@ function fromArchive({ snapshot: { tables } }: PlanContext, move: Move): Move {
 
 /** Checks whether a move has replaced data by that of a time that an operator chose. Backups from before it have what that has undone. */
 function returnsToPast({ phase, restore, trigger }: Move): boolean {
-  if (phase !== 'done' || trigger !== 'operator' || !restore || restore.as !== undefined || restore.is_source_off) return false;
+  if (phase !== 'done' || trigger !== 'operator' || !restore || restore.as !== undefined || restore.needs_all) return false;
   return restore.at !== undefined || restore.parts.some(({ snapshot }) => snapshot !== undefined);
+}
+
+/** Checks whether `recover` still needs the record of a move, because no backup is newer than the earlier data that it has restored. */
+export function outdatesBackups(tables: ClusterTables, move: Move): boolean {
+  const isOutdated = (slot: Slot): boolean =>
+    !!tables.services.get(slot.service)?.record.recover &&
+    (parseTimestamp(backupOf(tables, slot)?.snapshots[0]?.at ?? '') ?? 0) < endOf(move);
+  return returnsToPast(move) && !!move.restore?.parts.some(isOutdated);
 }
 
 function endOf({ ended_at: at = '' }: Move): number {

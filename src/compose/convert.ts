@@ -27,6 +27,7 @@ import { serviceNamesOf, recordInStack, type ServiceName } from './names.ts';
 import { attachmentFieldsOf, namedNetworksOf } from './external-networks.ts';
 import { networkFieldsOf } from './networks.ts';
 import { takesCalls, withPorts, withUdpPorts } from './ports.ts';
+import { withRoutesAtServices } from './routes.ts';
 import type { GivenSecret, Piece, Project, Scope } from './scope.ts';
 import { piecesOf } from './service-keys.ts';
 import { type TraefikRoutes, traefikRoutesOf } from './traefik.ts';
@@ -127,7 +128,7 @@ function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeo
   const enabled = new Set([...profiles, ...(known.get('COMPOSE_PROFILES') ?? '').split(',')].filter(Boolean));
   if (!checkModel(withProfiles(loaded, enabled), report)) return undefined;
   const all = withPreStartJobs(loaded, name);
-  const model = withProfiles(all, enabled);
+  const model = withRoutesAtServices(withProfiles(all, enabled), report);
   const services = fieldsOf(fieldsOf(model).get('services'));
   // A file that could not be read has no services either.
   if (services.size === 0 && !findings.some(({ effect }) => effect === 'refused'))

@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type AddedRoute, parseHostFlag, withRoutes } from './added-routes.ts';
+import { convertPacked } from './bundle.ts';
+import { describeFinding } from './file/findings.ts';
+
+function convert(services: string, ...routes: AddedRoute[]) {
+  const files = { '/app/compose.yaml': { kind: 'file' as const, text: `services: { ${services} }` } };
+  const bundle = { names: ['compose.yaml'], directory: '/app', env_files: [], profiles: [], variables: {}, files };
+  const result = convertPacked(withRoutes(bundle, routes), { stack: 'shop' });
+  const refused = result.findings.filter(({ effect }) => effect === 'refused').map(describeFinding);
+  return { ...result, refused, routes: Object.fromEntries(result.services.flatMap((one) => (one.routes ? [[one.name, one.routes]] : []))) };
+}
+
+const host = 'shop.example.org';
+
+test('an added route without a service goes to the only one that comes into question', () => {
+  for (const services of [
+    'web: { image: web, expose: [80] }, db: { image: db }',
+    'web: { image: web, ports: [80] }, db: { image: db, expose: [5432] }',
+    'web: { build: ., expose: [80] }, db: { image: db, expose: [5432] }',
+    'web: { build: ., ports: [80] }, db: { image: db, ports: [5432] }',
+  ])
+    assert.deepEqual(convert(services, { host }).routes, { 'shop-web': [{ host }] }, services);
+});
+
+test('an added route is refused instead of a guess, and for an unknown service', () => {
+  for (const services of [
+    'web: { image: web, ports: [80] }, db: { image: db, ports: [5432] }',
+    'web: { build: . }, db: { image: db, ports: [5432] }',
+  ])
+    assert.match(
+      convert(services, { host }).refused.join(),
+      /names no service; choose one of web, db, as in --host shop.example.org=SERVICE/,
+    );
+  assert.match(convert('web: { image: web }', { host, service: 'app' }).refused.join(), /there is no service app/);
+});
+
+test('added routes reach several ports, and keep the fields and routes of the file', () => {
+  const web = `web: { image: web, expose: [80], x-photoncloud: { replicas: 2, routes: [{ host: ${host}, port: 80, sticky: true }] } }`;
+  const { routes, services } = convert(web, { host }, { host: 'api.example.org', service: 'web', port: 81 });
+  assert.deepEqual(routes, {
+    'shop-web': [
+      { host, sticky: true },
+      { host: 'api.example.org', port: 81 },
+    ],
+  });
+  assert.equal(services[0]?.replicas, 2);
+});
+
+test('--host takes a host name, a service and a port', () => {
+  assert.deepEqual(parseHostFlag('Shop.example.org'), { host });
+  assert.deepEqual(parseHostFlag(`${host}=web:8080`), { host, service: 'web', port: 8080 });
+  for (const text of ['', `https://${host}`, `${host}:80`, `${host}=web:70000`, `${host}=`, '${X}'])
+    assert.throws(() => parseHostFlag(text), { code: 'invalid_argument' }, text);
+});

@@ -56,6 +56,7 @@ import { findAgent } from './find-agent.ts';
 import { openIdentity, type PersonOptions, withController } from './person.ts';
 import type { ClientIdentity } from './clients/register.ts';
 import { debugPath } from './debug-protocol.ts';
+import { askGit, gitPath, type GitRequest } from './git-protocol.ts';
 import { type ImageContent, imagePath, type PushRequest, pushPath } from './image-protocol.ts';
 import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
 
@@ -213,6 +214,10 @@ export class ClusterAgents {
 
   async sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
     return sendArchive(await this.#channel(nodeId, archivePath(archive), signal), read);
+  }
+
+  async *git(nodeId: string, stack: string | undefined, request: GitRequest, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    yield* askGit(await this.#channel(nodeId, gitPath(stack), signal), request);
   }
 
   async checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void> {

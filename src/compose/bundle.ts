@@ -4,6 +4,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { largestSecretBytes } from '#model/secrets/secrets.ts';
 import { isImageId } from '#plan/images/reference.ts';
 import type { ImageBuild } from './build.ts';
@@ -43,6 +44,22 @@ export interface ComposeMachine {
   variables: Variables;
   /** Undefined if nothing has this absolute path. */
   read: (path: string) => FoundFile | undefined;
+}
+
+/** Returns the content of a file, as the conversion gets it. */
+export function contentOf(bytes: Buffer): Pick<FoundFile, 'base64' | 'text'> {
+  // The decoder drops a byte order mark.
+  const text = bytes.length <= largestFile ? unlessThrown(() => new TextDecoder('utf8', { fatal: true }).decode(bytes)) : undefined;
+  const isExact = text !== undefined && Buffer.byteLength(text) === bytes.length;
+  return { ...(text !== undefined && { text }), ...(!isExact && { base64: bytes.toString('base64') }) };
+}
+
+/** Returns the compose files that Docker Compose finds in a directory; undefined if there is none. */
+export function usualFiles(exists: (name: string) => boolean): string[] | undefined {
+  const name = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'].find(exists);
+  if (name === undefined) return undefined;
+  const overrides = ['yaml', 'yml'].map((ending) => name.replace(/ya?ml$/, `override.${ending}`));
+  return [name, ...overrides.filter(exists).slice(0, 1)];
 }
 
 /** Returns the absolute form of a path, without `.` and `..`. */

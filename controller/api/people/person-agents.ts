@@ -22,6 +22,7 @@ import {
 import type { ClientIdentity } from '#api/clients/register.ts';
 import { ClusterAgents } from '#api/cluster-agents.ts';
 import { parseDebugPath } from '#api/debug-protocol.ts';
+import { parseGitPath } from '#api/git-protocol.ts';
 import { parseImagePath } from '#api/image-protocol.ts';
 import { parseTunnelPath } from '#api/tunnel-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -54,6 +55,9 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (volumes) return volumes.name === undefined ? { function: 'usage', isFiltered } : { function: 'volumes', volume: volumes.name };
   // The id of an image is the hash of its content.
   if (parseImagePath(path)) return { function: 'push', isFiltered: true };
+  const git = parseGitPath(path);
+  // Only an operation has checked that the URL is that of a catalogue.
+  if (git) return git.stack === undefined && isFiltered ? { function: 'catalog', isFiltered } : { function: 'git', stack: git.stack };
   const tunnel = parseTunnelPath(path);
   const beside = tunnel ?? parseDebugPath(path);
   if (beside) return { function: tunnel ? 'tunnel' : 'debug', service: beside.service };
@@ -119,6 +123,7 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
     keepImage: (...given) => agents.keepImage(...given),
     pushImage: (...given) => agents.pushImage(...given),
     sendArchive: (...given) => agents.sendArchive(...given),
+    git: (...given) => agents.git(...given),
     checkTunnel: (...given) => agents.checkTunnel(...given),
     openTunnel: (...given) => agents.openTunnel(...given),
     openDebug: (...given) => agents.openDebug(...given),

@@ -1,13 +1,13 @@
 // Collects compose files, and the files and variables that they use, from this machine. Asks this machine's Docker and the
 // registries what the images declare.
-import { isUtf8 } from 'node:buffer';
 import { readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 import type { ImageBuild } from '#compose/build.ts';
-import { type ComposeBundle, largestFile, packBundle } from '#compose/bundle.ts';
+import { type ComposeBundle, contentOf, packBundle, usualFiles } from '#compose/bundle.ts';
 import type { FoundFile } from '#compose/file/load.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { largestSecretBytes } from '#model/secrets/secrets.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { RegistryClient } from '#registry/client.ts';
@@ -23,8 +23,6 @@ export interface ComposeFlags {
   profile?: readonly string[];
 }
 
-const usualNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
-
 /** Returns a file of this machine, with its content if that is small enough; undefined if nothing has this path. */
 export function readLocal(path: string): FoundFile | undefined {
   const found = statOf(path);
@@ -33,7 +31,9 @@ export function readLocal(path: string): FoundFile | undefined {
   const { gid, mode, uid } = found;
   const permissions = { mode: (mode & 0o777).toString(8).padStart(4, '0'), owner: `${uid}:${gid}` };
   const isLinked = found.nlink > 1 || realpathSync(path) !== resolve(path);
-  return { kind: 'file', ...permissions, ...(isLinked && { linked: true }), ...(found.size <= largestSecretBytes && contentOf(path)) };
+  // This user may not be allowed to read it.
+  const content = found.size <= largestSecretBytes && unlessThrown(() => contentOf(readFileSync(path)));
+  return { kind: 'file', ...permissions, ...(isLinked && { linked: true }), ...content };
 }
 
 /** Returns the status of a path; undefined if it is missing. Mounted directories of other users need not be readable here. */
@@ -45,26 +45,10 @@ function statOf(path: string): Stats | 'unreadable' | undefined {
   }
 }
 
-/** Reads a file; undefined if this user may not read it. */
-function contentOf(path: string): Pick<FoundFile, 'base64' | 'text'> | undefined {
-  try {
-    const bytes = readFileSync(path);
-    // The decoder drops a byte order mark.
-    const text = bytes.length <= largestFile && isUtf8(bytes) ? new TextDecoder().decode(bytes) : undefined;
-    const isExact = text !== undefined && Buffer.byteLength(text) === bytes.length;
-    return { ...(text !== undefined && { text }), ...(!isExact && { base64: bytes.toString('base64') }) };
-  } catch {
-    return undefined;
-  }
-}
-
-function usualFiles(named: string | undefined): string[] {
-  if (named) return named.split(':');
-  const name = usualNames.find((one) => readLocal(one));
-  if (name === undefined)
-    throw new PhotonError('invalid_argument', 'there is no compose file in this directory', { next: 'Name one with -f' });
-  const overrides = ['yaml', 'yml'].map((ending) => name.replace(/ya?ml$/, `override.${ending}`));
-  return [name, ...overrides.filter((one) => readLocal(one)).slice(0, 1)];
+function composeFiles(named: string | undefined): string[] {
+  const names = named ? named.split(':') : usualFiles((name) => readLocal(name) !== undefined);
+  if (!names) throw new PhotonError('invalid_argument', 'there is no compose file in this directory', { next: 'Name one with -f' });
+  return names;
 }
 
 /**
@@ -77,7 +61,7 @@ export async function collectBundle(
   stack?: string,
   build?: (one: ImageBuild) => Promise<string>,
 ): Promise<ComposeBundle> {
-  const request = { names: file ?? usualFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
+  const request = { names: file ?? composeFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
   const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
   const { builds, bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
   // First, because the volumes of the new images count.

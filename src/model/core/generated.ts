@@ -4433,6 +4433,10 @@ export interface NodePolicy {
    * Whether operators may reboot the machine through the agent.
    */
   reboot?: boolean;
+  /**
+   * Whether the node fetches git repositories and builds their images, if it has the role `builder`.
+   */
+  git?: boolean;
 }
 /**
  * The node's Caddy; absent if it has no table of routes.
@@ -4813,6 +4817,10 @@ export interface NodePolicy1 {
    * Whether operators may reboot the machine through the agent.
    */
   reboot?: boolean;
+  /**
+   * Whether the node fetches git repositories and builds their images, if it has the role `builder`.
+   */
+  git?: boolean;
 }
 /**
  * The OpenID Connect provider at which people log in: key `oidc`.
@@ -7616,4 +7624,8 @@ export interface NodePolicy2 {
    * Whether operators may reboot the machine through the agent.
    */
   reboot?: boolean;
+  /**
+   * Whether the node fetches git repositories and builds their images, if it has the role `builder`.
+   */
+  git?: boolean;
 }

@@ -1,6 +1,7 @@
 // The port through which operations reach the agents of nodes. `src/api/cluster-agents.ts` is its real implementation.
 import PQueue from 'p-queue';
 import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
+import type { GitRequest } from '#api/git-protocol.ts';
 import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
@@ -56,6 +57,8 @@ export interface Agents<Channel = unknown> {
   pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void>;
   /** Sends the files of a new volume. Calls `read` only if the node needs them. */
   sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
+  /** Asks a builder about the repository of a stack, or else of a catalogue. `Repository` checks the answer, and lists the errors. */
+  git(nodeId: string, stack: string | undefined, request: GitRequest, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Throws if the agent would refuse the tunnel. */
   checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void>;
   /** Opens a channel for one TCP connection. Throws `not_found` if the app does not accept it. */

@@ -1,5 +1,6 @@
 // Agents in memory, for tests of operations and commands.
 import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
+import type { GitRequest } from '#api/git-protocol.ts';
 import type { PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -33,6 +34,8 @@ export interface MemoryNode {
   paths?: (peers: readonly string[]) => PathFacts[];
   /** Ids of pushed images. */
   images?: string[];
+  /** Such as a `MemoryGit`. */
+  git?: { answer(stack: string | undefined, request: GitRequest): AsyncIterable<Uint8Array> };
 }
 
 /** The agents of other nodes than `nodes` do not answer. They allow tunnels, but have no channels. */
@@ -125,6 +128,12 @@ export class MemoryAgents implements Agents<never> {
   async sendArchive(nodeId: string, { volume }: VolumeArchive): Promise<void> {
     this.#node(nodeId);
     this.received.push(`${volume} on ${nodeId}`);
+  }
+
+  async *git(nodeId: string, stack: string | undefined, request: GitRequest): AsyncGenerator<Uint8Array> {
+    const { git } = this.#node(nodeId);
+    if (!git) throw new PhotonError('policy_refused', 'this node is no builder');
+    yield* git.answer(stack, request);
   }
 
   async checkTunnel(nodeId: string, _request: TunnelRequest): Promise<void> {

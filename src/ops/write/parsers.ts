@@ -8,6 +8,7 @@ export const parsers = {
   documents: async () => (await import('./manifest.ts')).parseDocuments,
   manifests: async () => (await import('./manifest.ts')).parseManifests,
   compose: async () => (await import('#compose/bundle.ts')).convertPacked,
+  repository: async () => (await import('#compose/repository.ts')).packRepository,
 };
 
 export type ParserName = keyof typeof parsers;

@@ -33,6 +33,10 @@ const agentFunctions = {
   project: 'deployer',
   /** To send an image: a deployer chooses images anyway. */
   push: 'deployer',
+  /** To let a builder fetch from a URL. */
+  git: 'deployer',
+  /** To read the repository of a catalogue. */
+  catalog: 'viewer',
 } as const satisfies Record<string, PersonRole>;
 
 /** A request to an agent. Without `stack`, `service` and `volume`, its answer is about all stacks, unless `isFiltered`. */

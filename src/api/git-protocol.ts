@@ -1,0 +1,106 @@
+// How operations read git repositories through the agent of a builder. Both sides import this.
+//   GET /v1/git/{stack}, or GET /v1/git for a catalogue → a websocket. The client sends one GitRequest as JSON, which has credentials.
+//     The agent sends its answer in binary messages, and then a GitEnd as text. An archive is a tar file, and every other answer is JSON.
+import { on } from 'node:events';
+import type { WebSocket } from 'ws';
+import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
+import { isObject, parseJsonObject } from '#model/core/json.ts';
+import { type GitRemote, isCommitId, isHostKey, isRef } from '#model/stacks/git.ts';
+import { plainText } from './agent-protocol.ts';
+
+/** Paths are absolute, and begin with `repositoryRoot`. Each comment names the answer. */
+export type GitQuestion =
+  /** `{host_key}` */
+  | { type: 'host_key' }
+  /** `{ref, commit}` */
+  | { type: 'resolve'; ref?: string | undefined }
+  /** `{author, subject}` */
+  | { type: 'describe'; commit: string }
+  /** A `RepositoryFile` for each path that exists. */
+  | { type: 'files'; commit: string; paths: readonly string[] }
+  /** The text of each file that matches, by its relative path. */
+  | { type: 'texts'; commit: string; patterns: readonly string[] }
+  /** As `LocalDirectories.read`. */
+  | { type: 'archive'; commit: string; path: string }
+  /** The paths that each readable image declares as volumes. */
+  | { type: 'volumes'; images: readonly string[] };
+
+export type GitRequest = GitQuestion & { remote: GitRemote };
+
+export type GitEnd = { state: 'done' } | { state: 'failed'; code: ErrorCode; message: string; next?: string | undefined };
+
+/** Of the contents in one answer of JSON together, in bytes. */
+export const mostContent = 8 * 2 ** 20;
+const largestRequest = 500_000;
+
+export function gitPath(stack: string | undefined): string {
+  return stack === undefined ? '/v1/git' : `/v1/git/${stack}`;
+}
+
+/** Parses a request about a repository; undefined for any other URL. */
+export function parseGitPath(url: string): { stack: string | undefined } | undefined {
+  const [found, stack] = /^\/v1\/git(?:\/([a-z0-9-]{1,40}))?$/.exec(url) ?? [];
+  return found === undefined ? undefined : { stack };
+}
+
+const isText = (value: unknown): value is string => typeof value === 'string';
+const isTexts = (value: unknown, most: number): boolean => Array.isArray(value) && value.length <= most && value.every(isText);
+
+export function isGitRemote(value: unknown): value is GitRemote {
+  const { host_key: hostKey, private_key: key = '', token = '', url } = isObject(value) ? value : {};
+  const isSecret = (one: unknown): boolean => isText(one) && one.length <= 16_384 && !one.includes('\0');
+  return isText(url) && isSecret(key) && isSecret(token) && (hostKey === undefined || isHostKey(hostKey));
+}
+
+/** Parses the client's message. Throws `invalid_argument`. */
+export function parseGitRequest(text: string): GitRequest {
+  const fields = parseJsonObject(text) ?? {};
+  const { commit, images, path, paths, patterns, ref, remote, type } = fields;
+  const isValid: Record<GitQuestion['type'], boolean> = {
+    host_key: true,
+    resolve: ref === undefined || isRef(ref),
+    describe: isCommitId(commit),
+    files: isCommitId(commit) && isTexts(paths, 2000),
+    texts: isCommitId(commit) && isTexts(patterns, 20),
+    archive: isCommitId(commit) && isText(path),
+    volumes: isTexts(images, 100),
+  };
+  if (isGitRemote(remote) && isText(type) && isValid[type as GitQuestion['type']] === true) return fields as unknown as GitRequest;
+  throw new PhotonError('invalid_argument', 'the request for the builder is invalid, or names too many files');
+}
+
+/** Callers act on the code, so a node may choose only these. */
+const codes: readonly ErrorCode[] = [
+  'git_unreachable',
+  'git_denied',
+  'host_key_changed',
+  'not_found',
+  'too_large',
+  'invalid_argument',
+  'policy_refused',
+  'unsupported',
+  'disk_full',
+];
+
+/** Sends a request, yields the answer, and closes the channel. Throws the agent's error, and `api_unreachable` if the answer ends early. */
+export async function* askGit(channel: WebSocket, request: GitRequest): AsyncGenerator<Buffer> {
+  const shown = (text: unknown): string | undefined => (isText(text) ? plainText(text.slice(0, 500)) : undefined);
+  let end: Record<string, unknown> | undefined;
+  try {
+    const text = JSON.stringify(request);
+    if (Buffer.byteLength(text) > largestRequest) throw new PhotonError('too_large', 'the compose files name too many or too long paths');
+    channel.send(text);
+    for await (const [data, isBinary] of on(channel, 'message', { close: ['close'], highWaterMark: 16 })) {
+      if (isBinary) yield data as Buffer;
+      else {
+        end = parseJsonObject(String(data));
+        break;
+      }
+    }
+  } finally {
+    channel.terminate();
+  }
+  if (end?.['state'] === 'done') return;
+  const code = codes.find((one) => one === end?.['code']) ?? 'api_unreachable';
+  throw new PhotonError(code, shown(end?.['message']) ?? 'the connection to the builder closed', { next: shown(end?.['next']) });
+}

@@ -1,0 +1,88 @@
+// Git repositories as the source of stacks and catalogues: their URLs, refs and commits.
+// Guarantees: what passes a check here is no option of git or ssh, names no transport helper, and means the same host to both.
+import { PhotonError } from '#model/core/errors.ts';
+
+/** The role of the nodes that fetch and build. */
+export const builderRole = 'builder';
+
+/** The directory at which compose files see the files of a commit. */
+export const repositoryRoot = '/repository';
+
+/** A repository, and the credentials for it. */
+export interface GitRemote {
+  url: string;
+  /** For HTTPS. */
+  token?: string | undefined;
+  /** For SSH, in a format that `ssh -i` reads. */
+  private_key?: string | undefined;
+  /** For SSH: the server's type and key, such as `ssh-ed25519 AAAA…`. */
+  host_key?: string | undefined;
+}
+
+export interface GitUrl {
+  scheme: 'https' | 'http' | 'ssh';
+  user: string | undefined;
+  /** A name or an IP address, without brackets. */
+  host: string;
+  port: number;
+  path: string;
+  /** The spelling that git gets. Only for SSH it has the user. */
+  url: string;
+}
+
+const defaultPorts = { https: 443, http: 80, ssh: 22 };
+const login = String.raw`(?:(?<user>\w[\w.+-]*)@)?(?<host>[a-z0-9][a-z0-9.-]*|\[[0-9a-f:.]+\])`;
+const withScheme = new RegExp(String.raw`^(?<scheme>https?|ssh)://${login}(?::(?<port>\d{1,5}))?(?<path>/[\w.~/+@%-]*)$`, 'i');
+const likeScp = new RegExp(String.raw`^${login}:(?!//)(?<path>[\w.~/][\w.~/+@-]*)$`, 'i');
+
+/** Parses the URL of a repository. Throws `invalid_argument`, without the text: it may have a password. */
+export function parseGitUrl(text: string): GitUrl {
+  if (/^\w+:\/\/[^/@]*:[^/@]*@/.test(text))
+    throw new PhotonError('invalid_argument', 'the URL of the repository has a password', { next: 'Remove it, and give it as the token' });
+  const parts = text.length <= 1024 ? (withScheme.exec(text) ?? likeScp.exec(text))?.groups : undefined;
+  const { host: given = '', path = '', port: named, scheme: written, user } = parts ?? {};
+  const scheme = (written?.toLowerCase() ?? 'ssh') as GitUrl['scheme'];
+  // It has one spelling for `127.1`, `0x7f000001` and the like.
+  const name = URL.parse(`http://${given}`)?.hostname.replace(/\.$/, '');
+  const port = Number(named ?? defaultPorts[scheme]);
+  // Git decodes an SSH URL before it looks for the host.
+  if (!name || port < 1 || port > 65_535 || (scheme === 'ssh' && path.includes('%')))
+    throw new PhotonError('invalid_argument', 'the URL of the repository is invalid', {
+      expected: 'https://HOST/PATH, ssh://USER@HOST[:PORT]/PATH or USER@HOST:PATH',
+    });
+  const place = `${scheme === 'ssh' && user ? `${user}@` : ''}${name}`;
+  const url = written ? `${scheme}://${place}${named ? `:${port}` : ''}${path}` : `${place}:${path}`;
+  return { scheme, user, host: name.replace(/^\[|\]$/g, ''), port, path, url };
+}
+
+/** Checks whether a text is the name of a branch or a tag. */
+export function isRef(text: unknown): text is string {
+  return typeof text === 'string' && /^[\p{L}\p{N}_][\p{L}\p{N}_./+@#=,-]{0,254}$/u.test(text) && !text.includes('..');
+}
+
+/** Throws `invalid_argument` unless a text is the name of a branch or a tag, or a commit. */
+export function checkRef(ref: string): void {
+  if (!isRef(ref)) throw new PhotonError('invalid_argument', 'the ref is invalid', { expected: 'a branch, a tag, or a whole commit id' });
+}
+
+export function isCommitId(text: unknown): text is string {
+  return typeof text === 'string' && /^([0-9a-f]{40}|[0-9a-f]{64})$/.test(text);
+}
+
+export function isHostKey(text: unknown): text is string {
+  return typeof text === 'string' && /^(ssh-ed25519|ecdsa-sha2-nistp\d{3}|ssh-rsa) [A-Za-z0-9+/]{40,3000}={0,2}$/.test(text);
+}
+
+/** What a path of a commit leads to. `submodule`: it is one, or is inside of one. */
+export interface RepositoryFile {
+  kind: 'file' | 'directory' | 'submodule';
+  is_executable?: boolean;
+  /** Absent if the file is larger than a secret may be. */
+  base64?: string;
+}
+
+export function submoduleError(path: string): PhotonError {
+  return new PhotonError('invalid_argument', `${JSON.stringify(path)} is part of a submodule, and builders fetch no submodules`, {
+    next: 'Commit its files to the repository itself, as with git subtree',
+  });
+}

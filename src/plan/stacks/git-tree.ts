@@ -1,0 +1,83 @@
+// The files of a commit, as `git ls-tree -r -t -l -z` lists them. Pure.
+// Guarantees: a tree is what a checkout could be: each name occurs once, in a directory. No path and no symlink leads out of it.
+import { bytesText } from '#model/core/bytes.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { isWithin } from '#model/core/path.ts';
+import { repositoryRoot } from '#model/stacks/git.ts';
+
+export interface TreeEntry {
+  /** Absolute, below `repositoryRoot`. */
+  path: string;
+  kind: 'file' | 'directory' | 'symlink' | 'submodule';
+  isExecutable: boolean;
+  /** Of its object. */
+  id: string;
+  size: number;
+}
+
+/** By path. A directory comes before its entries. */
+export type GitTree = ReadonlyMap<string, TreeEntry>;
+
+const mostEntries = 100_000;
+const mostBytes = 2 ** 30;
+/** As on Linux. */
+const [mostLinks, longestPath] = [40, 4095];
+const kinds: Readonly<Record<string, TreeEntry['kind']>> = { '040000': 'directory', '120000': 'symlink', '160000': 'submodule' };
+
+const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
+
+/** Parses the listing of a commit. Throws `too_large`, and `invalid_argument` for an entry that git would not check out. */
+export function parseTree(listing: string): GitTree {
+  const lines = listing.split('\0', mostEntries + 2).slice(0, -1);
+  if (lines.length > mostEntries) throw new PhotonError('too_large', `the commit has more than ${mostEntries} files and directories`);
+  const tree = new Map<string, TreeEntry>();
+  tree.set(repositoryRoot, { path: repositoryRoot, kind: 'directory', isExecutable: false, id: '0', size: 0 });
+  let bytes = 0;
+  for (const line of lines) {
+    const [, mode = '', id = '', size = '', name = ''] = /^(\d+) \w+ (\w+) +(\d+|-)\t(.*)$/s.exec(line) ?? [];
+    const [path, kind] = [`${repositoryRoot}/${name}`, kinds[mode] ?? 'file'];
+    const entry = { path, kind, isExecutable: mode === '100755', id, size: Number(size) || 0 };
+    const isTooLong = Math.max(name.length, kind === 'symlink' ? entry.size : 0) > longestPath;
+    if (isTooLong || /\/(\.{0,2}|\.git)$/i.test(path) || tree.has(path) || tree.get(parentOf(path))?.kind !== 'directory')
+      throw new PhotonError('invalid_argument', `the commit has the invalid entry ${JSON.stringify(name.slice(0, 200))}`);
+    if ((bytes += entry.size) > mostBytes) throw new PhotonError('too_large', `the files of the commit exceed ${bytesText(mostBytes)}`);
+    tree.set(path, entry);
+  }
+  return tree;
+}
+
+/**
+ * Returns the entry that a normalized path leads to through symlinks, or the submodule that it enters. Undefined if it is missing, leaves
+ * the tree, or has a loop.
+ */
+export async function findEntry(
+  tree: GitTree,
+  path: string,
+  targetOf: (link: TreeEntry) => Promise<string>,
+): Promise<TreeEntry | undefined> {
+  if (!isWithin(path, repositoryRoot)) return undefined;
+  const rest = path.slice(repositoryRoot.length).split('/').reverse();
+  let [at, links] = [tree.get(repositoryRoot), 0];
+  while (at?.kind === 'directory' && rest.length > 0) {
+    const name = rest.pop() || '.';
+    const next = name === '.' ? at : tree.get(name === '..' ? parentOf(at.path) : `${at.path}/${name}`);
+    if (next?.kind === 'symlink') {
+      const target = await targetOf(next);
+      if (++links > mostLinks || target === '' || target.startsWith('/')) return undefined;
+      rest.push(...target.split('/').reverse());
+    } else at = next;
+  }
+  return rest.length === 0 || at?.kind === 'submodule' ? at : undefined;
+}
+
+/** Checks whether a relative path matches a pattern. The first `*` in each of its parts stands for any characters but a slash. */
+export function matchesPattern(path: string, pattern: string): boolean {
+  const [names, parts] = [path.split('/'), pattern.split('/')];
+  const matches = (name: string, at: number): boolean => {
+    const part = parts[at] ?? '';
+    const star = part.indexOf('*');
+    if (star < 0) return name === part;
+    return name.startsWith(part.slice(0, star)) && name.slice(star).endsWith(part.slice(star + 1));
+  };
+  return names.length === parts.length && names.every(matches);
+}

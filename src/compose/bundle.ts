@@ -36,6 +36,8 @@ export interface ComposeBundle {
   image_volumes?: Record<string, string[]>;
   /** Ids of the images that were just built for the files, by name. `deployStack` sends them to the nodes. */
   built?: Record<string, string>;
+  /** Small mounted directories, by absolute path: tar archives in base64, as `LocalDirectories` reads them. */
+  archives?: Record<string, string>;
 }
 
 /** The machine that has the compose files. */
@@ -158,6 +160,7 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   files: [isMapOf(isFile), '{kind, text, base64, mode, owner} by path, with at most 256 KiB of text and 500 KiB in base64'],
   machine_id: [(value) => value === undefined || isText(value), 'a text'],
   built: [(value = {}) => isMapOf((id) => isText(id) && isImageId(id))(value), 'ids of images by name'],
+  archives: [(value = {}) => isMapOf(isText)(value), 'archives in base64 by path'],
   image_volumes: [(value = {}) => isMapOf(isTexts)(value), 'a list of paths by image'],
 };
 

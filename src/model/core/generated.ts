@@ -575,6 +575,7 @@ export interface Records {
   ServiceRevision?: ServiceRevision;
   ServiceStatus?: ServiceStatus;
   Service?: Service;
+  Stack?: Stack;
   StoreHistory?: StoreHistory;
   Takeover?: Takeover;
   TlsReport?: TlsReport;
@@ -6914,6 +6915,206 @@ export interface BackupSettings1 {
    * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
    */
   exclude?: string[];
+}
+/**
+ * The source, settings and deployments of a stack: key `stacks/{stack}`. The commands below `stack` write it; `edit` and `apply` change its settings.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Stack".
+ */
+export interface Stack {
+  stack: DnsLabel;
+  /**
+   * Where its files come from. Absent: from the machine of each `stack deploy`.
+   */
+  source?: {};
+  backup?: BackupSettings2;
+  /**
+   * The environment variables that are set in the cluster.
+   */
+  variables?: {
+    /**
+     * Version of a secret: a keyed hash of its scope, name and value.
+     */
+    version: string;
+    /**
+     * Their names.
+     *
+     * @maxItems 1024
+     */
+    names: string[];
+    /**
+     * The names whose values an operator has chosen. A change by a deployer empties the list.
+     *
+     * @maxItems 1024
+     */
+    of_operators?: string[];
+  };
+  /**
+   * The last deployments, newest first.
+   *
+   * @maxItems 20
+   */
+  deployments?: Deployment[];
+}
+/**
+ * When and how the volumes are backed up. A field of a service replaces that of the cluster.
+ */
+export interface BackupSettings2 {
+  /**
+   * Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
+   */
+  enabled?: boolean;
+  /**
+   * When, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
+   */
+  schedule?: string;
+  /**
+   * IANA name of the time zone of `schedule` and `verify`. Default: UTC.
+   */
+  time_zone?: string;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  target?: string;
+  /**
+   * Which backups stay, besides the newest, the last readable and the last verified one, and the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
+   */
+  keep?: {
+    /**
+     * The newest backups.
+     */
+    last?: number;
+    /**
+     * The newest backup of so many hours.
+     */
+    hourly?: number;
+    /**
+     * The same for days.
+     */
+    daily?: number;
+    /**
+     * The same for weeks.
+     */
+    weekly?: number;
+    /**
+     * The same for months.
+     */
+    monthly?: number;
+  };
+  /**
+   * When the newest backup is restored to a scratch volume and checked, as `schedule`. Default: after each backup.
+   */
+  verify?: string;
+  /**
+   * Whether a PostgreSQL server of `db create` also gets base backups and an archive of its WAL, for `db restore`. Default: true.
+   */
+  point_in_time?: boolean;
+  /**
+   * Stop all users of the volumes for the last pass of a backup.
+   */
+  stop?: boolean;
+  dump?: BackupCommand1;
+  load?: BackupCommand2;
+  before?: BackupCommand3;
+  after?: BackupCommand4;
+  /**
+   * Bind mounts to back up too. The lists of the cluster and the service add up, and `include` wins.
+   *
+   * @maxItems 256
+   *
+   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
+   */
+  include?: string[];
+  /**
+   * Volumes and bind mounts that need no backup.
+   *
+   * @maxItems 256
+   *
+   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
+   */
+  exclude?: string[];
+}
+/**
+ * One deployment of a stack.
+ */
+export interface Deployment {
+  /**
+   * Counts the deployments of the stack.
+   */
+  number: number;
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  created_at: string;
+  /**
+   * The user.
+   */
+  created_by: string;
+  origin: DeploymentOrigin;
+  /**
+   * `writing`: no other deployment may begin. `incomplete`: not all records were written. `failed`: a service that it changed had failed when the next deployment began.
+   */
+  state: 'writing' | 'written' | 'incomplete' | 'failed';
+  /**
+   * Version of a secret: a keyed hash of its scope, name and value.
+   */
+  version?: string;
+  /**
+   * The services that it created, changed or deleted.
+   *
+   * @maxItems 10000
+   */
+  services?: DnsLabel[];
+  /**
+   * The ids of the images that were built for it.
+   *
+   * @maxItems 10000
+   */
+  built_images?: string[];
+  /**
+   * By service, the image that it replaced, as `TAG@DIGEST`. A rollback to an earlier deployment uses it.
+   */
+  previous_images?: {
+    [k: string]: string;
+  };
+  /**
+   * Its files have `x-photoncloud.backup`. If the next files lack that, `backup` is removed.
+   */
+  sets_backup?: boolean;
+}
+/**
+ * Where it came from, as its user has reported.
+ */
+export interface DeploymentOrigin {
+  /**
+   * The files of a machine, `stack edit`, `stack set-env`, `stack pull`, `stack rollback`, a commit, or a template.
+   */
+  type: 'files' | 'edit' | 'variables' | 'pull' | 'rollback' | 'commit' | 'template';
+  /**
+   * Host name of the machine with the files.
+   */
+  machine?: string;
+  /**
+   * Their directory.
+   */
+  directory?: string;
+  /**
+   * The commit of the repository or of the catalogue.
+   */
+  commit?: string;
+  /**
+   * The subject of the commit, or the names of the changed files or variables.
+   */
+  subject?: string;
+  /**
+   * Name of the template.
+   */
+  template?: string;
+  /**
+   * The deployment that a rollback has restored.
+   */
+  to?: number;
 }
 /**
  * The controllers that changed this cluster: key `history`, written by the leader soon after each change. Programs remember the last entry; a store without it was restored from an older state, and is frozen until `epoch` in `meta` is raised.

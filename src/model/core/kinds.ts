@@ -12,6 +12,7 @@ export interface RecordByKind {
   service: t.Service;
   grant: t.Grant;
   quota: t.Quota;
+  stack: t.Stack;
   'service-status': t.ServiceStatus;
   'call-target': t.CallTarget;
   instance: t.ServiceInstance;
@@ -87,6 +88,7 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   service: { title: 'Service', path: 'services/{name}', aliases: ['services', 'svc', 'job', 'jobs'], operator: true },
   grant: { title: 'Grant', path: 'grants/{service}', aliases: ['grants'], operator: true },
   quota: { title: 'Quota', path: 'quotas/{stack}', aliases: ['quotas'], operator: true },
+  stack: { title: 'Stack', path: 'stacks/{stack}', aliases: ['stacks'], operator: true },
   'service-status': { title: 'ServiceStatus', path: 'status/services/{service}', aliases: ['servicestatus', 'status'] },
   'call-target': { title: 'CallTarget', path: 'targets/{service}', aliases: ['targets'] },
   instance: {

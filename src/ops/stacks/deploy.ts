@@ -5,7 +5,7 @@ import type { Conversion } from '#compose/convert.ts';
 import { count } from '#model/core/count.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import type { DeploymentOrigin, MTLSPolicy, Service, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
@@ -75,6 +75,14 @@ export interface DeployInput extends Consent, DataChoice {
   keepImages?: boolean;
   /** Replaces the containers that Docker Compose has for the files. They start again unless the stack is ready after `timeoutMs`. */
   takeOver?: { timeoutMs: number } | undefined;
+  /** What the history shows. Default: files. */
+  origin?: DeploymentOrigin;
+  /** The number of the deployment that this one changes; 0 for none. A later one is a `conflict`. */
+  basedOn?: number | undefined;
+  /** They become variables of the cluster with this deployment; null removes one. */
+  setVariables?: Record<string, string | null>;
+  /** Replaces the source of the stack; an empty one removes it. */
+  source?: Stack['source'];
 }
 
 interface StackPlan extends Pick<Provision, 'writeShared'> {

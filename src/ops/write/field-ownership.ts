@@ -9,10 +9,10 @@ import { sameJson } from '#model/core/json.ts';
  * `operator`: a document that omits the field removes it. `kept`: a document that omits the field keeps it. `first`: the controller's, but
  * a document may restore it if it is missing. `controller`, `agent`: a document can't change it. `upgrade`, `install`: the same.
  */
-type Owner = 'operator' | 'kept' | 'first' | 'controller' | 'agent' | 'upgrade' | 'install';
+type Owner = 'operator' | 'kept' | 'first' | 'controller' | 'agent' | 'upgrade' | 'install' | 'deployment';
 
 /** The owner of each field; a missing field does not compile. In all other kinds, every field is the operator's. */
-const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Record<keyof RecordByKind[K], Owner>> } = {
+const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run' | 'stack']: Readonly<Record<keyof RecordByKind[K], Owner>> } = {
   cluster: {
     cluster_id: 'operator',
     environment: 'operator',
@@ -132,6 +132,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run']: Readonly<Rec
     message: 'controller',
     tasks: 'controller',
   },
+  stack: { stack: 'operator', backup: 'operator', source: 'deployment', variables: 'deployment', deployments: 'deployment' },
 };
 
 type Fields = Record<string, unknown>;
@@ -175,6 +176,7 @@ export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecor
 }
 
 function whyIgnored(owner: ReturnType<typeof ownerOf>): string {
+  if (owner === 'deployment') return 'only a deployment changes it';
   if (owner === 'install') return 'it is chosen when the cluster is installed';
   return owner === 'upgrade' ? 'only an upgrade changes it' : `it belongs to the ${owner === 'first' ? 'controller' : owner}`;
 }

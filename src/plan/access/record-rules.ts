@@ -134,6 +134,13 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   'service-address': { isSeen: (scope, shown) => scope.hasService(shown.fields()?.['service']) },
   'revoked-certificate': { isSeen: (scope, shown) => isAbout(scope, shown.fields()?.['subject']) },
   quota: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
+  stack: {
+    toWrite: 'deployer',
+    needsOperator: (after, before) =>
+      after.variables?.of_operators && !sameJson(after.variables, before?.variables) ? 'sets variables.of_operators' : undefined,
+    isSeen: (scope, { ids }) => scope.hasStack(ids['stack']),
+    changeRefusal: () => undefined,
+  },
   takeover: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
   event: { isSeen: (scope, shown) => scope.hasService(shown.ids['kind'] === 'service' ? shown.ids['id'] : shown.fields()?.['service']) },
   // A login for all stacks holds for these too.
@@ -168,7 +175,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
 function isAbout(scope: StackScope, subject: unknown): boolean {
   const [, kind = '', id] = /^(?:spiffe:\/\/photoncloud\/[^/]+\/)?([a-z-]+)\/([^/ ]+)/.exec(String(subject)) ?? [];
   if (kind === 'secret') return scope.hasStack(id) && String(subject).startsWith(`secret/${id}/`);
-  if (kind === 'quota' || kind === 'takeover') return scope.hasStack(id);
+  if (kind === 'quota' || kind === 'stack' || kind === 'takeover') return scope.hasStack(id);
   return (
     ['service', 'grant', 'instance', 'job-run', 'backup-request', 'database-change', 'volume', 'policy'].includes(kind) &&
     scope.hasService(id)

@@ -27,6 +27,7 @@ export interface ClusterTables {
   readonly grants: Map<string, Entry<t.Grant>>;
   /** By stack. */
   readonly quotas: Map<string, Entry<t.Quota>>;
+  readonly stacks: Map<string, Entry<t.Stack>>;
   /** By `secretKey`. */
   readonly secrets: Map<string, Entry<t.Secret>>;
   readonly statuses: Map<string, Entry<t.ServiceStatus>>;
@@ -216,6 +217,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     services: new Map(),
     grants: new Map(),
     quotas: new Map(),
+    stacks: new Map(),
     secrets: new Map(),
     statuses: new Map(),
     targets: new Map(),
@@ -330,6 +332,7 @@ const flatTables: { [K in Kind]?: TableName<Map<string, Entry<RecordByKind[K]>>>
   service: 'services',
   grant: 'grants',
   quota: 'quotas',
+  stack: 'stacks',
   secret: 'secrets',
   'service-status': 'statuses',
   'call-target': 'targets',

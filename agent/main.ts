@@ -45,6 +45,7 @@ import { type DebugParts, openDebug } from '#agent/apps/debug/index.ts';
 import { findParts } from './join/initial-config.ts';
 import { type Flags, readFlags } from './flags.ts';
 import { hasJoined, credentialsReader } from '#agent/certificates/node-certificate.ts';
+import { Repositories } from './git/repositories.ts';
 import { PushedImages } from './images/pushed-images.ts';
 import { SavedImages } from './images/saved-images.ts';
 import { ImageTransfers } from './images/transfers.ts';
@@ -212,7 +213,9 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     sizes: new DirectorySizes(systemClock),
     report,
   });
+  const repositories = new Repositories({ ...asking, store, directory: pathsOf(config.data_dir).git, policy: policy.rules });
   const functions = {
+    repositories,
     archives: new Archives(pathsOf(config.data_dir).archives),
     logs,
     usage,

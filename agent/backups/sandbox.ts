@@ -1,4 +1,5 @@
-// Runs programs of the node on the files of an app. The sandbox of systemd can't do this: it mounts only paths, in which an app may swap
+// Runs programs of the node on the files of an app or of a git repository.
+// The sandbox of systemd can't do this: it mounts only paths, in which an app may swap
 // a link, and it shows the variables of a unit, such as the key of a repository, to all users.
 // Guarantees: such a program sees only the machine's programs and the given directories, and opens no device there. So no symlink of an app
 // or of a snapshot leads it to another file. It starts only after every step has succeeded.
@@ -77,13 +78,25 @@ const readOnly = 'bind,ro,nosuid,nodev';
 const mount = (options: string, source: string, target: string): string =>
   commandLine(['mount', '-n', '--no-canonicalize', '-o', options, source, root + target]);
 
+/** What differs for a program that needs no privileges. */
+interface Guest {
+  /** Absent in a user namespace, which has only one user. */
+  uid: number | undefined;
+  /** More files of the machine. */
+  shown: readonly string[];
+  /** Texts by path below /etc. All users of the machine can read them. */
+  written: Readonly<Record<string, string>>;
+}
+
 /** Returns a command that runs `command` in the sandbox. It has no /proc, which would show the keys of a repository. */
-export function confined(volumes: readonly OpenVolume[], program: string, command: string[]): string[] {
+export function confined(volumes: readonly OpenVolume[], program: string, command: string[], guest?: Guest): string[] {
+  const { shown = [], uid, written = {} } = guest ?? {};
+  const user = uid === undefined ? '' : ` --reuid=${uid} --regid=${uid} --clear-groups`;
   const system = systemDirectories.filter((path) => statSync(path, { throwIfNoEntry: false }));
   const links = system.filter((path) => lstatSync(path).isSymbolicLink());
   const isHidden = (path: string): boolean => isWithin(path, localDirectory) || !system.some((one) => isWithin(path, one));
   const ofProgram = [...new Set([program, realpathSync(program)])].filter(isHidden);
-  const files = [...settings.filter((path) => statSync(path, { throwIfNoEntry: false })), ...ofProgram];
+  const files = [...settings.filter((path) => !(path in written) && statSync(path, { throwIfNoEntry: false })), ...ofProgram, ...shown];
   const steps = [
     'umask 022',
     `mount -n -t tmpfs -o mode=755,nosuid,nodev tmpfs ${root}`,
@@ -91,12 +104,13 @@ export function confined(volumes: readonly OpenVolume[], program: string, comman
     ...system.flatMap((path) => (links.includes(path) ? [] : show(path, readOnly))),
     `[ ! -d ${root}${localDirectory} ] || mount -n -t tmpfs -o mode=755 tmpfs ${root}${localDirectory}`,
     ...files.flatMap((path) => show(path, readOnly)),
+    ...Object.entries(written).map(([path, text]) => `${commandLine(['printf', '%s', text])} >${root}${path}`),
     ...devices.flatMap((path) => show(path, 'bind')),
     // Before the first volume and the first link, so that this step follows none of their links.
     commandLine(['mkdir', '-p', `${root}/.setup`, ...volumes.flatMap(({ path }, at) => [root + path, `${root}/.setup/${at}`])]),
     ...volumes.toSorted((a, b) => a.path.length - b.path.length).flatMap(placeVolume),
     ...links.map((path) => `cp -P ${path} ${root}`),
-    `exec chroot ${root} setpriv --no-new-privs --bounding-set=${capabilities} --inh-caps=-all "$@"`,
+    `exec chroot ${root} setpriv --no-new-privs --bounding-set=${guest ? '-all' : capabilities} --inh-caps=-all${user} "$@"`,
   ];
   // A disk that the machine unmounts must not stay in use.
   return ['unshare', '--mount', '--propagation=slave', 'sh', '-ec', `PATH=$PATH:/usr/sbin:/sbin\n${steps.join('\n')}`, 'sh', ...command];

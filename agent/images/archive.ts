@@ -2,6 +2,7 @@
 // Guarantees: of the sender's bytes, the engine gets only a configuration with the announced id, and the uncompressed layers that it lists.
 // All file names and the only tag are the agent's. The manifest comes last, so an archive with a wrong part loads nothing.
 import { createHash } from 'node:crypto';
+import { PartReader } from '#agent/core/part-reader.ts';
 import type { PushRequest } from '#api/image-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject, parseJsonObject } from '#model/core/json.ts';
@@ -16,7 +17,7 @@ const wrong = (problem: string): PhotonError => new PhotonError('invalid_argumen
 /** Yields the archive. Throws `invalid_argument` at the first wrong part. Reads at most the announced sizes, and never closes `sent`. */
 export async function* archiveOf({ id, sizes }: PushRequest, tag: string, sent: AsyncIterator<Buffer>): AsyncGenerator<Buffer> {
   const [configSize = 0, ...layerSizes] = sizes;
-  const reader = new Reader(sent);
+  const reader = new PartReader(sent, () => wrong('it ends early'));
   const config = await reader.whole(configSize);
   if (`sha256:${createHash('sha256').update(config).digest('hex')}` !== id) throw wrong('its configuration has another id');
   const digests = layerDigestsIn(config);
@@ -66,35 +67,4 @@ function header(name: string, size: number): Buffer {
   const sum = head.reduce((all, byte) => all + byte, 0);
   head.write(`${sum.toString(8).padStart(6, '0')}\0`, 148);
   return head;
-}
-
-/** Cuts a stream into parts of known sizes. */
-class Reader {
-  readonly #source: AsyncIterator<Buffer>;
-  #rest: Buffer = Buffer.alloc(0);
-
-  constructor(source: AsyncIterator<Buffer>) {
-    this.#source = source;
-  }
-
-  async *chunks(size: number): AsyncGenerator<Buffer> {
-    for (let left = size; left > 0; ) {
-      if (this.#rest.length === 0) {
-        const next = await this.#source.next();
-        if (next.done) throw wrong('it ends early');
-        this.#rest = next.value;
-      }
-      const chunk = this.#rest.subarray(0, left);
-      this.#rest = this.#rest.subarray(chunk.length);
-      left -= chunk.length;
-      yield chunk;
-    }
-  }
-
-  async whole(size: number): Promise<Buffer> {
-    const all = Buffer.alloc(size);
-    let at = 0;
-    for await (const chunk of this.chunks(size)) at += chunk.copy(all, at);
-    return all;
-  }
 }

@@ -13,6 +13,7 @@ export const noFunctions = {
   },
   images: { keep: refuse, receive: refuse },
   volumes: { has: refuse, list: refuse, remove: refuse },
+  repositories: { admit: refuse, withCommit: refuse },
   archives: { add: refuse, find: refuse },
   debug: new DebugSessions({ log: silentLog, policy: () => ({}), find: () => Promise.resolve(undefined), report: refuse }),
 };

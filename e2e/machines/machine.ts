@@ -19,7 +19,7 @@ import { ownDirectory } from '#e2e/harness/owned.ts';
 import { keptLogs } from '#e2e/harness/scratch.ts';
 import { type CableFaults, createNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { entering, follow, path, Shell, unshare } from './shell.ts';
-import { chosenSystem, findImage, type System, type SystemName, systems } from './systems.ts';
+import { chosenSystem, findLayers, type System, type SystemName, systems } from './systems.ts';
 
 export interface Site<Names extends readonly string[] = readonly string[]> {
   readonly net: Net;
@@ -51,7 +51,7 @@ export async function bootMachines<const Names extends readonly string[]>(
     await net.remove();
   };
   try {
-    const image = await findImage(system);
+    const image = await findLayers(system);
     for (const [at, hostname] of hostnames.entries())
       machines.push(create({ name: hostname, net, last: 11 + at, system: systems[system], image, dir: await ownDirectory('machine') }));
     await onAll(machines, (machine) => machine.boot());

@@ -36,7 +36,7 @@ for (const system of systemNames) {
       installed.filter((name) => /^linux-(image|headers)|dkms/.test(name)),
       [],
     );
-    assert.ok(installed.includes('openssh-client'));
+    assert.ok(installed.includes('openssh-client') && installed.includes('git'));
     const packaged = programs.filter((name) => name !== 'rclone' || system !== 'debian-testing');
     // The package iptables has its program only as an alternative.
     const found = await owners(packaged.map((name) => (name === 'iptables' ? 'iptables-nft' : name)));

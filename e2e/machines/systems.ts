@@ -63,11 +63,21 @@ export const hasControllers = systems[chosenSystem()].cgroups === 'host';
 /** Whether the chosen system has runc 1.1, with which the agent refuses some mounts. */
 export const hasOldRunc = chosenSystem() !== 'debian-testing';
 
-/** Returns the directory of a system's root file system. Builds it if `make setup` has not. */
-export async function findImage(name: SystemName): Promise<string> {
-  const finding = promisify(execFile)(join(import.meta.dirname, 'image.sh'), [systems[name].suite]);
+async function pathFrom(script: string, argument: string): Promise<string> {
+  const finding = promisify(execFile)(join(import.meta.dirname, script), [argument]);
   finding.child.stderr?.pipe(process.stderr);
   return (await finding).stdout.trim();
 }
 
-if (import.meta.main) for (const name of process.argv[2] === 'all' ? systemNames : [chosenSystem()]) await findImage(name);
+/** Returns the directory of a system's root file system. Builds it if `make setup` has not. */
+export function findImage(name: SystemName): Promise<string> {
+  return pathFrom('image.sh', systems[name].suite);
+}
+
+/** Returns that directory below the packages of layer.sh, as `lowerdir` of overlayfs. */
+export async function findLayers(name: SystemName): Promise<string> {
+  const image = await findImage(name);
+  return `${await pathFrom('layer.sh', image)}:${image}`;
+}
+
+if (import.meta.main) for (const name of process.argv[2] === 'all' ? systemNames : [chosenSystem()]) await findLayers(name);

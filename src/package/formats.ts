@@ -47,7 +47,7 @@ Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(await runProgram('du', ['-sk', tree]))}
 Depends: libc6 (>= 2.34), libstdc++6, nftables, iproute2, mount
-Recommends: docker.io | docker-ce | moby-engine | podman, caddy, keepalived, openssh-client, rsync, restic, rclone, sqlite3, iputils-ping, bsdutils, conntrack
+Recommends: docker.io | docker-ce | moby-engine | podman, caddy, keepalived, git, openssh-client, rsync, restic, rclone, sqlite3, iputils-ping, bsdutils, conntrack
 Suggests: wireguard-tools
 Description: ${summary}
  ${description}
@@ -84,7 +84,7 @@ Summary: ${summary}
 License: Apache-2.0
 AutoReqProv: no
 Requires: glibc >= 2.34, libstdc++, nftables, iproute, util-linux, perl-interpreter, tar
-Recommends: (moby-engine or docker-ce or podman), caddy, keepalived, openssh-clients, rsync, restic, rclone, sqlite, iputils, wireguard-tools
+Recommends: (moby-engine or docker-ce or podman), caddy, keepalived, git, openssh-clients, rsync, restic, rclone, sqlite, iputils, wireguard-tools
 %description
 ${description}
 %posttrans

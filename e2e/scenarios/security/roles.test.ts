@@ -176,6 +176,8 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
     '/v1/nodes/n/usage/shop-web/calls': { role: 'viewer', stacks: ownStack },
     '/v1/nodes/n/data/shop': { role: 'deployer', stacks: ownStack },
     [relayPath('n', dataPath({ sources: ['shop_data'], projects: ['shop'], directory: '/' }))]: { role: 'operator', stacks: [] },
+    '/v1/nodes/n/git/shop': { role: 'deployer', stacks: ownStack },
+    '/v1/nodes/n/git': { role: 'deployer', stacks: [] },
     '/v1/nodes/n/external-networks': { role: 'operator', stacks: [] },
     '/v1/nodes/n/volumes': { role: 'viewer', stacks: [] },
     '/v1/nodes/n/system': { role: 'viewer', stacks: [] },

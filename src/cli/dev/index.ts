@@ -129,7 +129,7 @@ async function givePorts(ctl: Ctl, { services: port_range }: Ports): Promise<voi
   const nodes = JSON.parse(await ctl(['get', 'node', '-o', 'json'])) as Node[];
   const before = nodes.find(({ node_id: id }) => id === nodeId);
   if (before?.port_range?.from === port_range.from) return;
-  const roles = ['worker', ...((await findProgram('caddy')) === undefined ? [] : ['ingress'])];
+  const roles = ['worker', 'builder', ...((await findProgram('caddy')) === undefined ? [] : ['ingress'])];
   const node = { ...(before ?? { node_id: nodeId, ip: host, roles, labels: {} }), port_range };
   await ctl(['put', 'node', nodeId, '-f', '-'], JSON.stringify(node));
 }

@@ -46,6 +46,7 @@ import {
 import { checkRerun, restoreServices } from '#install/recovery/restore-services.ts';
 import { readOwnPlace, startWireguard } from '#install/machine/wireguard.ts';
 import { defaultWireguardRange, isInRange } from '#model/network/wireguard.ts';
+import { builderRole } from '#model/stacks/git.ts';
 import { apiInMesh, type MeshPlace } from '#plan/install/wireguard.ts';
 import { firstAddressOf } from '#plan/network/wireguard/addresses.ts';
 import { readUnitState } from '#platform/system/systemd.ts';
@@ -379,7 +380,7 @@ async function ownNode(host: InstallHost): Promise<Node | undefined> {
 async function joinOwnCluster({ host, ip, isIngress, mesh }: Installation): Promise<void> {
   const created = await insist(host.signal, 'the controller', async () => {
     const known = await ownNode(host);
-    const node = known ? ['--node', known.node_id, '--replace'] : isIngress ? ['--roles', 'ingress'] : [];
+    const node = known ? ['--node', known.node_id, '--replace'] : ['--roles', [builderRole, ...(isIngress ? ['ingress'] : [])].join()];
     return runAsAdmin<CreatedToken>(host, ['node', 'token', 'create', ...node]);
   });
   const { ca_fingerprint: fingerprint, controllers, token } = created;

@@ -47,6 +47,8 @@ export function pathsOf(dataDir: string) {
     files: `${dataDir}/files`,
     /** Directories that `stack deploy` has sent, until they are in their volumes. */
     archives: `${dataDir}/archives`,
+    /** The commits that a builder has fetched. */
+    git: `${dataDir}/git`,
     meshConfig: `${dataDir}/mtls-agent.d`,
     mesh: `${dataDir}/mesh`,
     certificates: `${dataDir}/mesh/certs`,

@@ -15,6 +15,7 @@ const debian = {
   rclone: 'yes',
   sqlite3: 'yes',
   keepalived: 'yes',
+  git: 'yes',
   ip: 'yes',
 };
 

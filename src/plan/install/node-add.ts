@@ -9,8 +9,14 @@ import { nodeIdOf } from '#plan/nodes/join-admission.ts';
 /** The Debian packages that a node needs, by a command of each. */
 const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };
 const forBackups = 'backups need';
-/** A node runs without them. It may become a controller or an ingress node later. */
-const optionalPackages = { restic: forBackups, rclone: forBackups, sqlite3: forBackups, keepalived: 'a floating address needs' };
+/** A node runs without them. It may become a controller, an ingress node or a builder later. */
+const optionalPackages = {
+  restic: forBackups,
+  rclone: forBackups,
+  sqlite3: forBackups,
+  keepalived: 'a floating address needs',
+  git: 'a builder needs',
+};
 const largestSkewS = 30;
 
 /** Prints what `readRemote` reads. Changes nothing. If apt has lists, and those lack rclone, as on Debian testing, it is not missing. */

@@ -1,0 +1,163 @@
+// Reads the files of a commit from git's objects.
+// Guarantees: nothing is checked out, so no hook, filter or attribute of the repository has an effect, and no symlink leads to the machine.
+import { isUtf8 } from 'node:buffer';
+import tar, { type Header } from 'tar-stream';
+import { PartReader } from '#agent/core/part-reader.ts';
+import { archiveRoot, singleFile } from '#api/agent-protocol.ts';
+import { mostContent } from '#api/git-protocol.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
+import { largestSecretBytes } from '#model/secrets/secrets.ts';
+import { type RepositoryFile, repositoryRoot, submoduleError } from '#model/stacks/git.ts';
+import { findEntry, type GitTree, matchesPattern, parseTree, type TreeEntry } from '#plan/stacks/git-tree.ts';
+import { type GitRun, runGit, startGit } from './program.ts';
+
+type Place = Pick<GitRun, 'directory' | 'signal'>;
+
+const block = 512;
+const largestRead = 2 ** 20;
+const tooLarge = (what: string, bytes: number) => new PhotonError('too_large', `${what} more than ${bytesText(bytes)}`);
+
+/** Reads objects, one after another, with one run of git. */
+class Blobs {
+  readonly #git: ReturnType<typeof startGit>;
+  readonly #reader: PartReader;
+  readonly #targets = new Map<string, string>();
+  #left = mostContent;
+
+  constructor(place: Place) {
+    this.#git = startGit({ ...place, script: "git cat-file --batch='%(objectname)'" });
+    this.#reader = new PartReader(this.#git.output, () => new PhotonError('invalid_argument', 'the commit lacks a file'));
+  }
+
+  async *chunks({ id, size }: TreeEntry): AsyncGenerator<Buffer> {
+    this.#git.input.write(`${id}\n`);
+    if (String(await this.#reader.whole(id.length + 1)) !== `${id}\n`) throw new PhotonError('invalid_argument', 'the commit lacks a file');
+    yield* this.#reader.chunks(size);
+    await this.#reader.whole(1);
+  }
+
+  /** Throws `too_large` if all calls together read more than one answer may have. */
+  async whole(entry: TreeEntry): Promise<Buffer> {
+    if ((this.#left -= entry.size) < 0) throw tooLarge('the files have', mostContent);
+    return Buffer.concat(await Array.fromAsync(this.chunks(entry)));
+  }
+
+  readonly targetOf = async (link: TreeEntry): Promise<string> => {
+    const target = this.#targets.get(link.id) ?? String(await this.whole(link));
+    this.#targets.set(link.id, target);
+    return target;
+  };
+
+  [Symbol.dispose](): void {
+    this.#git.stop();
+  }
+}
+
+/** Paths are absolute, and begin with `repositoryRoot`. Each method throws `invalid_argument` and `too_large` for the content. */
+export class CommitFiles {
+  readonly #place: Place;
+  readonly #commit: string;
+  readonly #tree: GitTree;
+
+  private constructor(place: Place, commit: string, tree: GitTree) {
+    this.#place = place;
+    this.#commit = commit;
+    this.#tree = tree;
+  }
+
+  static async open(place: Place, commit: string): Promise<CommitFiles> {
+    const listing = await runGit({ ...place, script: 'git ls-tree -r -t -l -z "$1^{commit}"', args: [commit] });
+    return new CommitFiles(place, commit, parseTree(listing));
+  }
+
+  async describe(): Promise<{ author: string; subject: string; time: Date }> {
+    const said = await runGit({ ...this.#place, script: 'git log -1 --format=%ct%n%an%n%s "$1" --', args: [this.#commit] });
+    const [seconds, author = '', subject = ''] = said.split('\n', 3).map((line) => line.slice(0, 200));
+    return { author, subject, time: new Date(Math.min(Number(seconds) || 0, 2 ** 31 - 1) * 1000) };
+  }
+
+  /** Returns what exists of these paths. */
+  async find(paths: readonly string[]): Promise<Record<string, RepositoryFile>> {
+    using blobs = new Blobs(this.#place);
+    const found: Record<string, RepositoryFile> = {};
+    for (const path of paths) {
+      const entry = await this.#find(path, blobs);
+      if (!entry || entry.kind === 'symlink') continue;
+      const content = entry.kind === 'file' && entry.size <= largestSecretBytes && (await blobs.whole(entry));
+      found[path] = { kind: entry.kind, is_executable: entry.isExecutable, ...(content && { base64: content.toString('base64') }) };
+    }
+    return found;
+  }
+
+  /** Returns a file of up to 1 MiB; undefined if the path leads to none. */
+  async read(path: string): Promise<Buffer | undefined> {
+    using blobs = new Blobs(this.#place);
+    const entry = await this.#find(path, blobs);
+    if (entry?.kind === 'submodule') throw submoduleError(path);
+    if (entry && entry.size > largestRead) throw tooLarge(`${path} has`, largestRead);
+    return entry?.kind === 'file' ? await blobs.whole(entry) : undefined;
+  }
+
+  /** Returns the text files of up to 1 MiB that match, by relative path. */
+  async texts(patterns: readonly string[]): Promise<Record<string, string>> {
+    using blobs = new Blobs(this.#place);
+    const found: [string, string][] = [];
+    for (const entry of this.#tree.values()) {
+      const name = entry.path.slice(repositoryRoot.length + 1);
+      if (entry.kind !== 'file' || entry.size > largestRead || !patterns.some((one) => matchesPattern(name, one))) continue;
+      const content = await blobs.whole(entry);
+      if (isUtf8(content)) found.push([name, content.toString()]);
+    }
+    return Object.fromEntries(found);
+  }
+
+  /** Yields a directory as the context of a build: a tar file with relative names, and with the time of the commit. */
+  async *archive(path: string): AsyncGenerator<Buffer> {
+    const { time } = await this.describe();
+    yield* this.#pack(path, '.', () => time);
+  }
+
+  /**
+   * Yields a directory or a file as the archive of a volume. The same files give the same bytes in every commit, so that their service is
+   * not updated. The time of a file follows from its content: web servers tell versions apart by it.
+   */
+  volumeArchive(path: string): AsyncGenerator<Buffer> {
+    return this.#pack(path, archiveRoot, ({ id }) => new Date(Date.UTC(2025, 0) + Number.parseInt(id.slice(0, 6), 16) * 1000));
+  }
+
+  async *#pack(path: string, root: string, timeOf: (entry: TreeEntry) => Date): AsyncGenerator<Buffer> {
+    using blobs = new Blobs(this.#place);
+    const top = await this.#find(path, blobs);
+    if (!top || (top.kind === 'file' && root !== archiveRoot))
+      throw new PhotonError('invalid_argument', `${JSON.stringify(path)} is no directory of the repository`);
+    const entries = [...this.#tree.values()].filter((entry) => isWithin(entry.path, top.path));
+    const submodule = entries.find(({ kind }) => kind === 'submodule');
+    if (submodule) throw submoduleError(submodule.path);
+    for (const entry of entries) {
+      const { isExecutable, kind, size } = entry;
+      const rest = top.kind === 'file' ? `/${singleFile}` : `${entry.path.slice(top.path.length)}${kind === 'directory' ? '/' : ''}`;
+      const linkname = kind === 'symlink' ? await blobs.targetOf(entry) : null;
+      if (linkname === '') throw new PhotonError('invalid_argument', `the symlink ${JSON.stringify(entry.path)} is empty`);
+      if (top.kind === 'file') yield headerOf({ name: `${root}/`, type: 'directory', mode: 0o755, mtime: timeOf(entry) });
+      const mode = kind === 'file' && !isExecutable ? 0o644 : 0o755;
+      yield headerOf({ name: root + rest, type: kind, mode, mtime: timeOf(entry), size, linkname });
+      if (kind !== 'file') continue;
+      yield* blobs.chunks(entry);
+      yield Buffer.alloc((block - (size % block)) % block);
+    }
+    yield Buffer.alloc(2 * block);
+  }
+
+  #find(path: string, blobs: Blobs): Promise<TreeEntry | undefined> {
+    return findEntry(this.#tree, normalizePath(path), blobs.targetOf);
+  }
+}
+
+/** Returns only the header of an entry: the library's stream can end early without an error, and buffers entries without content. */
+function headerOf(header: Header): Buffer {
+  const archive = tar.pack();
+  archive.entry(header);
+  return archive.read() as Buffer;
+}

@@ -1,0 +1,114 @@
+// The commits that a builder has fetched, each in a bare repository of its own.
+// Guarantees: a commit is only shown to callers with the stack, the URL and the credentials that have fetched it. A stack fetches one
+// commit at a time. Unused commits are removed after a day, if they exceed their limit together, and when the agent starts.
+import { chown, lstat, mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import PQueue from 'p-queue';
+import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { NodePolicy } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { builderRole, type GitRemote, isCommitId } from '#model/stacks/git.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
+import { KeyedMutex } from '#platform/keyed-mutex.ts';
+import type { NodePorts } from '#platform/ports.ts';
+import { CommitFiles } from './commit-files.ts';
+import { gitUid } from './program.ts';
+import { fetchCommit } from './server.ts';
+
+export interface RepositoriesOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId' | 'store'> {
+  directory: string;
+  policy: () => NodePolicy;
+}
+
+interface Cached {
+  directory: string;
+  bytes: number;
+  users: number;
+  cancelExpiry?: () => void;
+}
+
+const keepMs = 24 * 3_600_000;
+const mostBytes = 2 ** 30;
+const mostCommits = 200;
+
+/** A directory that stays is removed at the next start. */
+const remove = (directory: string): Promise<void> => rm(directory, { recursive: true, force: true }).catch(() => undefined);
+
+export class Repositories {
+  readonly #options: RepositoriesOptions;
+  /** The least recently used one is first. */
+  readonly #cached = new Map<string, Cached>();
+  readonly #owners = new KeyedMutex();
+  readonly #fetches = new PQueue({ concurrency: 4 });
+  readonly #emptied: Promise<void>;
+
+  constructor(options: RepositoriesOptions) {
+    this.#options = options;
+    // A power cut may have damaged them.
+    this.#emptied = remove(options.directory);
+  }
+
+  /** Throws `policy_refused` unless this node is a builder now, and its policy allows that. */
+  async admit(): Promise<void> {
+    const { clusterId, nodeId, policy, store } = this.#options;
+    const node = parseRecord(clusterId, 'node', (await store.get(keyOf(clusterId, 'node', nodeId))).kv);
+    const refusal = node?.roles?.includes(builderRole) ? functionRefusal('git', policy()) : `this node lacks the role ${builderRole}`;
+    if (refusal !== undefined) throw new PhotonError('policy_refused', refusal);
+  }
+
+  /** Calls `use` with the files of a commit, which it fetches if necessary. Throws as `Repository` of src/ops/stacks. */
+  async withCommit<T>(
+    { commit, remote, stack }: { stack: string | undefined; remote: GitRemote; commit: string },
+    signal: AbortSignal,
+    use: (files: CommitFiles) => Promise<T>,
+  ): Promise<T> {
+    if (!isCommitId(commit)) throw new PhotonError('invalid_argument', 'the id of the commit is invalid');
+    const key = sha256Hex(canonicalJson({ commit, remote, stack }));
+    const fetch = async (): Promise<Cached> => this.#take(key) ?? this.#fetches.add(() => this.#fetch(key, remote, commit, signal));
+    const cached = this.#take(key) ?? (await this.#owners.take(stack ?? remote.url, fetch));
+    try {
+      return await use(await CommitFiles.open({ directory: cached.directory, signal }, commit));
+    } finally {
+      if (--cached.users === 0) cached.cancelExpiry = this.#options.clock.deadline(keepMs, () => this.#drop(key, cached));
+    }
+  }
+
+  #take(key: string): Cached | undefined {
+    const cached = this.#cached.get(key);
+    if (!cached) return undefined;
+    cached.users++;
+    cached.cancelExpiry?.();
+    this.#cached.delete(key);
+    this.#cached.set(key, cached);
+    return cached;
+  }
+
+  async #fetch(key: string, remote: GitRemote, commit: string, signal: AbortSignal): Promise<Cached> {
+    await this.#emptied;
+    await mkdir(this.#options.directory, { recursive: true, mode: 0o700 });
+    const directory = await mkdtemp(`${this.#options.directory}/`);
+    const cached = { directory, bytes: 0, users: 1 };
+    try {
+      if (process.getuid?.() === 0) await chown(directory, gitUid, gitUid);
+      await fetchCommit(remote, commit, directory, signal);
+      const packs = join(directory, 'objects/pack');
+      for (const name of await readdir(packs)) cached.bytes += (await lstat(join(packs, name))).size;
+    } catch (thrown) {
+      await remove(directory);
+      throw thrown;
+    }
+    this.#cached.set(key, cached);
+    let bytes = 0;
+    for (const [at, [its, one]] of [...this.#cached].reverse().entries())
+      if (((bytes += one.bytes) > mostBytes || at >= mostCommits) && one.users === 0) this.#drop(its, one);
+    return cached;
+  }
+
+  #drop(key: string, { cancelExpiry, directory }: Cached): void {
+    cancelExpiry?.();
+    this.#cached.delete(key);
+    void remove(directory);
+  }
+}

@@ -1,0 +1,74 @@
+// Asks a git server for refs, commits and its host key.
+// Guarantees: no connection goes to loopback, a link-local address or a cloud's metadata, whatever DNS or a redirect says. A token is only
+// sent over HTTPS, and SSH needs a pinned host key.
+import { lookup } from 'node:dns/promises';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { type GitRemote, isCommitId, isHostKey, isRef, parseGitUrl } from '#model/stacks/git.ts';
+import { isLocalAddress, isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
+import { type GitRun, runGit, type Server } from './program.ts';
+
+async function findServer(remote: GitRemote): Promise<Server> {
+  const url = parseGitUrl(remote.url);
+  const { host, scheme } = url;
+  if (scheme === 'http' && remote.token) throw new PhotonError('invalid_argument', 'a token needs a URL with https');
+  // curl takes these names for loopback, without a lookup.
+  const found = isLoopbackRegistry(host)
+    ? []
+    : await lookup(host, { all: true }).catch(({ code }: NodeJS.ErrnoException) => {
+        throw new PhotonError('git_unreachable', `could not fetch from ${url.url}: the builder can't resolve ${host} (${code})`);
+      });
+  const addresses = found.map(({ address }) => address).filter((address) => !isLocalAddress(address));
+  if (addresses.length > 0) return { ...remote, ...url, addresses };
+  throw new PhotonError('policy_refused', `could not fetch from ${url.url}: it leads to a loopback, link-local or metadata address`, {
+    next: 'Use an address at which other machines reach the server',
+  });
+}
+
+/** Runs a script whose `$1` is the URL. */
+async function askServer(remote: GitRemote, run: Omit<GitRun, 'server'>): Promise<string> {
+  const server = await findServer(remote);
+  if (server.scheme === 'ssh' && !(server.host_key && server.private_key))
+    throw new PhotonError('invalid_argument', 'a URL with SSH needs a deploy key and a pinned host key', { next: 'Use a URL with https' });
+  const at = (url: string): Promise<string> => runGit({ ...run, server, args: [url, ...(run.args ?? [])] });
+  return at(server.url).catch((thrown: unknown) => {
+    // GitLab redirects the URL of a project's page to this one.
+    if (asPhotonError(thrown).code !== 'policy_refused' || server.url.endsWith('.git')) throw thrown;
+    return at(`${server.url.replace(/\/$/, '')}.git`);
+  });
+}
+
+/** Returns the best host key that an SSH server presents. Throws `git_unreachable` if there is none. */
+export async function scanHostKey(remote: GitRemote, signal: AbortSignal): Promise<string> {
+  const server = await findServer(remote);
+  const { host, port, scheme } = server;
+  if (scheme !== 'ssh') throw new PhotonError('invalid_argument', 'only a URL with SSH has a host key');
+  // One connection at a time: a server may penalize those that do not log in. The last command fails if ssh is missing.
+  const script = 'for type in ed25519 ecdsa rsa; do ssh-keyscan -T 10 -t $type -p "$2" "$1" | grep -v "^#" && exit; done; ssh -V';
+  const key = (await runGit({ script, args: [host, String(port)], server, signal })).split(/\s/).slice(1, 3).join(' ');
+  if (isHostKey(key)) return key;
+  throw new PhotonError('git_unreachable', `could not read the host key of ${host}: no SSH server answers at port ${port}`);
+}
+
+/** Returns the commit of a branch or a tag, by default that of the server's HEAD. Throws `not_found`. */
+export async function resolveRef(remote: GitRemote, signal: AbortSignal, ref = 'HEAD'): Promise<{ ref: string; commit: string }> {
+  const isNamed = ref !== 'HEAD' && !isCommitId(ref);
+  const short = ref.replace(/^refs\/(heads|tags)\//, '');
+  const candidates = [`refs/heads/${short}`, `refs/tags/${short}^{}`, `refs/tags/${short}`];
+  const names = isNamed ? candidates.filter((name) => short === ref || name.startsWith(ref)) : ['HEAD'];
+  const script = `git ls-remote ${isNamed ? '--heads --tags' : '--symref'} -- "$@"`;
+  const listed = await askServer(remote, { script, args: names, signal });
+  if (isCommitId(ref)) return { ref, commit: ref };
+  const rows = listed.split('\n').map((line) => line.split('\t'));
+  const commit = names.flatMap((name) => rows.filter((row) => row[1] === name).map(([id]) => id)).find(isCommitId);
+  const head = /^ref: refs\/heads\/(.+)\tHEAD$/m.exec(listed)?.[1];
+  if (commit !== undefined) return { ref: isRef(head) ? head : ref, commit };
+  if (isNamed) throw new PhotonError('not_found', `the repository has no branch or tag ${ref}`);
+  throw new PhotonError('not_found', 'the repository has no default branch', { next: 'Push a commit, or name a branch with --ref' });
+}
+
+/** Fetches one commit, without its history, into an empty directory. */
+export async function fetchCommit(remote: GitRemote, commit: string, directory: string, signal: AbortSignal): Promise<void> {
+  const script = `git init --quiet --bare --template= --object-format=${commit.length === 64 ? 'sha256' : 'sha1'}
+    git fetch --quiet --depth=1 --no-tags --no-recurse-submodules -- "$@"`;
+  await askServer(remote, { script, args: [commit], directory, signal });
+}

@@ -27,7 +27,7 @@ import { hasRole, type Person } from '#plan/access/person.ts';
 import { readJoined } from '#store/assignments.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
-import { type ImageUser, loginRefusal, routeRefusal } from '#plan/secrets/node-access.ts';
+import { type ImageUser, loginRefusal, mayBuildFor, routeRefusal } from '#plan/secrets/node-access.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/size-limits.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { ClusterLogin, ClusterPorts } from '#platform/ports.ts';
@@ -95,9 +95,15 @@ export class SecretsApi {
     return { secrets };
   }
 
-  /** Returns the registry login for the image of an instance or an order. The rules of `ofInstance` apply. */
+  /** Returns the registry login for the image of an instance or an order, or for a build of a stack. The rules of `ofInstance` apply. */
   async loginOf(nodeId: string, { registry, ...request }: LoginRequest): Promise<ClusterLogin> {
-    const { vault } = this.#options;
+    const { clusterId, store, vault } = this.#options;
+    if ('stack' in request) {
+      const [node, stack] = await Promise.all([store.get(keyOf(clusterId, 'node', nodeId)), store.get(keyOf(clusterId, 'stack', request.stack))]);
+      if (mayBuildFor(parseRecord(clusterId, 'node', node.kv), parseRecord(clusterId, 'stack', stack.kv)))
+        return currentLogin(vault, registry, request.stack);
+      throw denied(`the node ${nodeId} is no builder, or the stack ${request.stack} follows no repository`);
+    }
     const assignment = await ('order_id' in request ? this.#orderedImage(nodeId, request) : this.#assignment(nodeId, request));
     const refusal = loginRefusal(assignment, registry);
     if (refusal !== undefined) throw denied(refusal);

@@ -1,7 +1,8 @@
 // The protocol of an agent's API, for people's tools. Both sides import this; docs/logs.md and docs/usage.md describe it.
 //   GET /v1/logs/{service}/{instance_id}?after&since&tail&grep&follow → 200, a LogItem as JSON on each line
 //   GET /v1/logs?name=NAME → 200, a GoneInstance as JSON on each line: the one with this name, or those of the service with this name
-// tunnel-protocol.ts defines GET /v1/tunnel, image-protocol.ts GET /v1/images, and git-protocol.ts GET /v1/git.
+// tunnel-protocol.ts defines GET /v1/tunnel, image-protocol.ts GET /v1/images, git-protocol.ts GET /v1/git, and build-protocol.ts
+// GET /v1/builds.
 //   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/explain/usage/usage.ts)
 //   GET /v1/usage/{service} → 200, {history} (src/plan/explain/usage/history.ts)
 //   GET /v1/usage/{service}/calls → 200, one InstanceCalls as JSON per line (src/plan/explain/usage/error-rates.ts)
@@ -207,7 +208,7 @@ export function relayPath(nodeId: string, path: string): string {
 /** Returns the node, and the path to request from its agent; undefined if controllers do not relay this path. */
 export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
   const [, nodeId, rest] =
-    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|data|images|git|system|network|external-networks)(?:[/?][\x21-\x7e]*)?)$/.exec(
+    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|data|images|git|builds|system|network|external-networks)(?:[/?][\x21-\x7e]*)?)$/.exec(
       url,
     ) ?? [];
   return nodeId === undefined ? undefined : { nodeId, path: `/v1/${rest}` };

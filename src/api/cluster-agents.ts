@@ -52,12 +52,13 @@ import {
   volumesPath,
 } from './agent-protocol.ts';
 import { sendArchive } from './archive-client.ts';
+import { buildCodes, type BuildQuestion, buildsPath } from './build-protocol.ts';
 import { findAgent } from './find-agent.ts';
 import { openIdentity, type PersonOptions, withController } from './person.ts';
 import type { ClientIdentity } from './clients/register.ts';
 import { debugPath } from './debug-protocol.ts';
 import { askGit, gitPath, type GitRequest } from './git-protocol.ts';
-import { type ImageContent, imagePath, type PushRequest, pushPath } from './image-protocol.ts';
+import { type ImageContent, type ImageOfStack, imagePath, type PushRequest, pushPath } from './image-protocol.ts';
 import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
 
 type AgentsOptions = Pick<PersonOptions, 'clock' | 'clusterId' | 'store'>;
@@ -198,9 +199,9 @@ export class ClusterAgents {
     for await (const _ of this.#ask(nodeId, volumePath(name), signal, ask));
   }
 
-  async keepImage(nodeId: string, id: string, signal: AbortSignal): Promise<boolean> {
+  async keepImage(nodeId: string, image: ImageOfStack, signal: AbortSignal): Promise<boolean> {
     try {
-      for await (const _ of this.#ask(nodeId, imagePath(id), signal, readItems));
+      for await (const _ of this.#ask(nodeId, imagePath(image), signal, readItems));
       return true;
     } catch (thrown) {
       if (asPhotonError(thrown).code === 'not_found') return false;
@@ -218,6 +219,10 @@ export class ClusterAgents {
 
   async *git(nodeId: string, stack: string | undefined, request: GitRequest, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     yield* askGit(await this.#channel(nodeId, gitPath(stack), signal), request);
+  }
+
+  async *builds(nodeId: string, stack: string, question: BuildQuestion, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    yield* askGit(await this.#channel(nodeId, buildsPath(stack), signal), question, buildCodes);
   }
 
   async checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void> {

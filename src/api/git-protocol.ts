@@ -83,7 +83,7 @@ const codes: readonly ErrorCode[] = [
 ];
 
 /** Sends a request, yields the answer, and closes the channel. Throws the agent's error, and `api_unreachable` if the answer ends early. */
-export async function* askGit(channel: WebSocket, request: GitRequest): AsyncGenerator<Buffer> {
+export async function* askGit(channel: WebSocket, request: object, moreCodes: readonly ErrorCode[] = []): AsyncGenerator<Buffer> {
   const shown = (text: unknown): string | undefined => (isText(text) ? plainText(text.slice(0, 500)) : undefined);
   let end: Record<string, unknown> | undefined;
   try {
@@ -101,6 +101,6 @@ export async function* askGit(channel: WebSocket, request: GitRequest): AsyncGen
     channel.terminate();
   }
   if (end?.['state'] === 'done') return;
-  const code = codes.find((one) => one === end?.['code']) ?? 'api_unreachable';
+  const code = [...codes, ...moreCodes].find((one) => one === end?.['code']) ?? 'api_unreachable';
   throw new PhotonError(code, shown(end?.['message']) ?? 'the connection to the builder closed', { next: shown(end?.['next']) });
 }

@@ -199,8 +199,8 @@ export interface NodeAddress {
   ports: number[];
 }
 
-/** The node gets a login only for the registry of this instance's image. */
-export type LoginRequest = LoginUser & { registry: string };
+/** The node gets a login only for the registry of this instance's image. With `stack`, a builder gets each login of a stack in git. */
+export type LoginRequest = (LoginUser | { stack: string }) & { registry: string };
 
 /** An instance of the node, or one of its orders. */
 export type LoginUser = InstanceSecretsRequest | { service: string; order_id: string };

@@ -25,9 +25,15 @@ const chunkBytes = 256 * 1024;
 export async function readSavedImage(directory: string): Promise<SavedImage> {
   const manifest = await readFile(join(directory, 'manifest.json'), 'utf8');
   const [{ Config: config, Layers: layers }] = JSON.parse(manifest) as [{ Config: string; Layers: string[] | null }];
-  const paths = [join(directory, config)];
+  const paths: string[] = [];
   for (const layer of layers ?? []) paths.push(await uncompressed(join(directory, layer)));
-  const hash = createHash('sha256').update(await readFile(join(directory, config)));
+  return contentOf(join(directory, config), paths);
+}
+
+/** Returns the image with the configuration and the uncompressed layers at these paths. */
+export async function contentOf(config: string, layers: readonly string[]): Promise<SavedImage> {
+  const paths = [config, ...layers];
+  const hash = createHash('sha256').update(await readFile(config));
   return {
     id: `sha256:${hash.digest('hex')}`,
     sizes: await Promise.all(paths.map(async (path) => (await stat(path)).size)),

@@ -74,6 +74,7 @@ export { listJobs, listRuns } from './jobs/list.ts';
 export { runOnce } from './jobs/one-off.ts';
 export { followJobOutput, readJobOutput } from './jobs/output.ts';
 export { runJob, stopRun, waitRun } from './jobs/runs.ts';
+export { buildLog } from './stacks/build.ts';
 export { restartStack, rollbackStack, selectServices, stackVariables, startStack, stopStack } from './stacks/control.ts';
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';

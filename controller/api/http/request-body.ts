@@ -106,8 +106,8 @@ export function readInstanceSecretsRequest(body: unknown): InstanceSecretsReques
 
 export function readLoginRequest(body: unknown): LoginRequest {
   const user = Object.hasOwn(Object(body), 'order_id') ? 'order_id' : 'instance_id';
-  const fields = { service: name, [user]: name, registry: text(longestImage) };
-  return check(body, fields);
+  const fields = Object.hasOwn(Object(body), 'stack') ? { stack: name } : { service: name, [user]: name };
+  return check(body, { ...fields, registry: text(longestImage) });
 }
 
 export function readBackupKeysRequest(body: unknown): BackupKeysRequest {

@@ -19,6 +19,7 @@ import {
   systemPath,
   usagePath,
 } from '#api/agent-protocol.ts';
+import { parseBuildsPath } from '#api/build-protocol.ts';
 import type { ClientIdentity } from '#api/clients/register.ts';
 import { ClusterAgents } from '#api/cluster-agents.ts';
 import { parseDebugPath } from '#api/debug-protocol.ts';
@@ -54,7 +55,10 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   const volumes = parseVolumesPath(path);
   if (volumes) return volumes.name === undefined ? { function: 'usage', isFiltered } : { function: 'volumes', volume: volumes.name };
   // The id of an image is the hash of its content.
-  if (parseImagePath(path)) return { function: 'push', isFiltered: true };
+  const image = parseImagePath(path);
+  if (image) return { function: 'push', stack: image.stack, isFiltered: true };
+  const builtFor = parseBuildsPath(path);
+  if (builtFor !== undefined) return { function: 'builds', stack: builtFor };
   const git = parseGitPath(path);
   // Only an operation has checked that the URL is that of a catalogue.
   if (git) return git.stack === undefined && isFiltered ? { function: 'catalog', isFiltered } : { function: 'git', stack: git.stack };
@@ -124,6 +128,7 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
     pushImage: (...given) => agents.pushImage(...given),
     sendArchive: (...given) => agents.sendArchive(...given),
     git: (...given) => agents.git(...given),
+    builds: (...given) => agents.builds(...given),
     checkTunnel: (...given) => agents.checkTunnel(...given),
     openTunnel: (...given) => agents.openTunnel(...given),
     openDebug: (...given) => agents.openDebug(...given),

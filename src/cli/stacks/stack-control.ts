@@ -1,5 +1,6 @@
 // stack stop|start|restart|rollback|logs|env: the verbs of Docker Compose for a stack, or for some of its services.
-import type { Command } from '@commander-js/extra-typings';
+import { type Command, Option } from '@commander-js/extra-typings';
+import { PhotonError } from '#model/core/errors.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { waitFlag } from '#cli/core/command.ts';
@@ -38,12 +39,18 @@ export function addStackControl(stacks: Command): void {
       );
       return finishChanges(context, results, describeUndone, wait);
     });
-  logOptions(stacks.command('logs <stack> [service...]').description('print the output of a stack, merged by time')).run(
-    async (context, stack, services, options) => {
+  const ofBuild = new Option('--build [commit]', 'print the log of the last build in the cluster, or of the build of this commit');
+  logOptions(stacks.command('logs <stack> [service...]').description('print the output of a stack, merged by time'))
+    .addOption(ofBuild.conflicts(['since', 'tail', 'grep', 'previous', 'timestamps']))
+    .run(async (context, stack, services, { build, ...options }) => {
+      if (build !== undefined) {
+        if (services.length > 0) throw new PhotonError('invalid_argument', 'a build has one log for all services', { next: 'Name no service' });
+        const lines = context.ops.buildLog({ stack, follow: options.follow, ...(build !== true && { commit: build }) });
+        return follow(lines, (line) => context.terminal.out(`${context.output === 'json' ? JSON.stringify(line) : line.text}\n`));
+      }
       const subjects = (await shown(context, context.ops.selectServices({ stack, services }))).map(({ name }) => `service/${name}`);
       return logs(context, subjects, options);
-    },
-  );
+    });
   stacks
     .command('env <stack> [service...]')
     .description('print the variables of a stack with their values; needs the role deployer, and is audited')

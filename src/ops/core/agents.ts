@@ -1,8 +1,9 @@
 // The port through which operations reach the agents of nodes. `src/api/cluster-agents.ts` is its real implementation.
 import PQueue from 'p-queue';
 import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
+import type { BuildQuestion } from '#api/build-protocol.ts';
 import type { GitRequest } from '#api/git-protocol.ts';
-import type { ImageContent, PushRequest } from '#api/image-protocol.ts';
+import type { ImageContent, ImageOfStack, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from './context.ts';
@@ -52,13 +53,15 @@ export interface Agents<Channel = unknown> {
   /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
   /** Checks whether a node has a pushed image. It then keeps it as if it was pushed now. */
-  keepImage(nodeId: string, id: string, signal: AbortSignal): Promise<boolean>;
+  keepImage(nodeId: string, image: ImageOfStack, signal: AbortSignal): Promise<boolean>;
   /** Sends an image to a node; `onSent` gets the bytes so far. Throws `conflict` if it has no room, and the reason if it can't load it. */
   pushImage(nodeId: string, image: PushRequest & ImageContent, onSent: (bytes: number) => void, signal: AbortSignal): Promise<void>;
   /** Sends the files of a new volume. Calls `read` only if the node needs them. */
   sendArchive(nodeId: string, archive: VolumeArchive, read: () => AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   /** Asks a builder about the repository of a stack, or else of a catalogue. `Repository` checks the answer, and lists the errors. */
   git(nodeId: string, stack: string | undefined, request: GitRequest, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Asks a node about the builds of a stack, and yields the messages of its answer. It needs the role `deployer` for the stack. */
+  builds(nodeId: string, stack: string, question: BuildQuestion, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Throws if the agent would refuse the tunnel. */
   checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void>;
   /** Opens a channel for one TCP connection. Throws `not_found` if the app does not accept it. */

@@ -1,7 +1,7 @@
-// Sends images from the person's machine to nodes, through their agents.
+// Sends images to nodes, through their agents: from the person's machine, or from a node that has built them.
 // Guarantees: sends nothing to a node that has the image. A node that fails or stalls does not stop the transfers to the others.
 import PQueue from 'p-queue';
-import type { LocalImage } from '#api/image-protocol.ts';
+import { type ImageContent, type LocalImage, parseSizes } from '#api/image-protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -14,7 +14,7 @@ import { lacksArchitecture } from '#plan/placement/constraints.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { sumOf } from '#plan/images/pushes.ts';
 import { mayRun } from '#plan/stacks/built-images.ts';
-import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import { type Agents, type AgentsContext, whenAborted, withAgents, withTimeLimit } from '#ops/core/agents.ts';
 
 /** The context of operations that send images. */
 export interface ImagesContext extends AgentsContext {
@@ -70,15 +70,17 @@ export async function* pushImage(
   if (unknown !== undefined)
     throw new PhotonError('not_found', `there is no node ${unknown}`, { next: 'To see all nodes: photoncloud-ctl node list' });
   const image = await context.findImage(name);
-  const accepts = (node: Node): boolean =>
-    canRun(node, image) && !lacksDriver(node, driverOfRun({})) && !ruleAgainstPushes(node.policy ?? {});
   const all = [...nodes.values()].map(({ record }) => record);
-  const chosen = all.filter((node) => (named.length > 0 ? named.includes(node.node_id) : accepts(node)));
+  const chosen = all.filter((node) => (named.length > 0 ? named.includes(node.node_id) : canRun(node, image) && takesPushes(node)));
   if (chosen.length === 0) throw noNode(image, `no node${ofArch(image)} accepts pushed images`);
   return yield* transfer(
     context,
     chosen.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })),
   );
+}
+
+function takesPushes(node: Node): boolean {
+  return !lacksDriver(node, driverOfRun({})) && !ruleAgainstPushes(node.policy ?? {});
 }
 
 /** Checks whether a node has the architecture of the image. */
@@ -96,26 +98,54 @@ function noNode({ name }: LocalImage, problem: string): PhotonError {
   });
 }
 
+/** Returns an image of a stack that is read from the first of these nodes that responds. Throws `image_missing` if there is none. */
+function imageOnNodes(context: AgentsContext, holders: readonly Node[], image: { id: string; name: string; stack: string }): LocalImage {
+  const { id, name, stack } = image;
+  if (holders.length === 0)
+    throw new PhotonError('image_missing', `no running node has the image ${name} that was built for ${stack}; nothing was written`, {
+      next: 'Start a node that has it, or deploy the stack from its source, which builds it again',
+    });
+  const openAt = async (node: string, signal: AbortSignal): Promise<ImageContent> => {
+    const agents = await context.openAgents();
+    void whenAborted(signal).then(() => agents.close().catch(() => undefined));
+    const messages = agents.builds(node, stack, { type: 'image', id }, signal)[Symbol.asyncIterator]();
+    const first = await messages.next();
+    const sizes = first.done ? undefined : parseSizes(Buffer.from(first.value).toString());
+    if (!sizes) throw new PhotonError('api_unreachable', `the agent of ${node} sent no valid answer`);
+    return { sizes, read: () => ({ [Symbol.asyncIterator]: () => messages }) };
+  };
+  const open = (signal = context.signal): Promise<ImageContent> =>
+    holders.reduce<Promise<ImageContent>>((tried, { node_id: node }) => tried.catch(() => openAt(node, signal)), Promise.reject(new Error()));
+  return { ...image, arch: holders[0]?.arch, open };
+}
+
 /**
- * Sends each image to the nodes that may run one of its services. `built`: ids by name. Throws if a service would have no node with its
+ * Sends each image to the nodes that may run one of its services. `built`: ids by name. Without `findImage`, an image comes from a node,
+ * stays private to the stack, and also goes to a second node if only one may run it. Throws if a service would have no node with its
  * image, or if a node with one of its instances has not received it.
  */
 export async function* sendBuiltImages(
-  context: ImagesContext,
-  built: Readonly<Record<string, string>>,
+  context: AgentsContext,
+  { built, findImage, stack }: { built: Readonly<Record<string, string>>; stack: string; findImage: ImagesContext['findImage'] | undefined },
   services: readonly Service[],
 ): AsyncGenerator<ImageEvent | WarningEvent> {
   const { instances, liveness, nodes } = (await readSnapshot(context)).snapshot.tables;
   const all = [...nodes.values()].map(({ record }) => record);
+  const running = all.filter((node) => liveness.has(node.node_id));
   const transfers: Transfer[] = [];
   for (const [id, name] of new Map(Object.entries(built).map(([one, its]) => [its, one]))) {
     const users = services.filter(({ run }) => run?.image === id);
-    const image = await context.findImage(name);
+    if (!findImage && users.length === 0) continue;
+    const holders = running.filter((node) => node.images?.includes(id));
+    const image = findImage ? await findImage(name) : imageOnNodes(context, holders, { id, name, stack });
     if (image.id !== id) throw new PhotonError('conflict', `another build has replaced ${name}`, { next: 'Run the command again' });
     const able = all.filter((node) => canRun(node, image));
     const homeless = users.find((service) => !able.some((node) => mayRun(node, service)));
     if (homeless) throw noNode(image, `no node${ofArch(image)} may run ${homeless.name} with a pushed image`);
     const chosen = able.filter((node) => users.some((service) => mayRun(node, service)));
+    const having = running.filter((node) => holders.includes(node) || chosen.includes(node));
+    const spare = running.find((node) => !having.includes(node) && able.includes(node) && takesPushes(node));
+    if (!findImage && having.length < 2 && spare) chosen.push(spare);
     transfers.push(...chosen.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })));
   }
   const results = yield* transfer(context, transfers);
@@ -138,7 +168,7 @@ export async function* sendBuiltImages(
   }
 }
 
-function transfer(context: ImagesContext, transfers: readonly Transfer[]): AsyncGenerator<ImageEvent, PushedImage[]> {
+function transfer(context: AgentsContext, transfers: readonly Transfer[]): AsyncGenerator<ImageEvent, PushedImage[]> {
   return stream(context.signal, (emit, signal) =>
     withAgents(context, async (agents) => {
       const results = await new PQueue({ concurrency: atOnce }).addAll(
@@ -167,18 +197,18 @@ async function sendTo(
   const { clock } = context;
   const isThere = await withTimeLimit(context, answerMs, async (signal) => {
     if (!isAlive) throw new PhotonError('api_unreachable', 'its agent is not running');
-    return agents.keepImage(node, image.id, signal);
+    return agents.keepImage(node, { id: image.id, stack: image.stack }, signal);
   }).catch((thrown: unknown) => {
     // Without an answer, the node's last report counts.
     if (asPhotonError(thrown).code === 'api_unreachable' && images?.includes(image.id)) return true;
     throw thrown;
   });
   if (isThere) return 'unchanged';
-  const content = await image.open();
   const stalled = new AbortController();
   const signal = AbortSignal.any([context.signal, stalled.signal]);
   let timer = clock.after(stallMs, () => stalled.abort());
   try {
+    const content = await image.open(signal);
     const about = { name: image.name, node_id: node, total_bytes: sumOf(content.sizes) };
     let shownAtMs = Number.NEGATIVE_INFINITY;
     const onSent = (bytes: number): void => {
@@ -188,16 +218,17 @@ async function sendTo(
       timer = clock.after(stallMs, () => stalled.abort());
       emit({ type: 'sending', ...about, sent_bytes: bytes });
     };
-    await agents.pushImage(node, { id: image.id, name: image.name, ...content }, onSent, signal);
+    await agents.pushImage(node, { id: image.id, name: image.name, stack: image.stack, ...content }, onSent, signal);
     emit({ type: 'sent', ...about, sent_bytes: about.total_bytes });
     return 'sent';
   } finally {
     timer.cancel();
+    stalled.abort();
   }
 }
 
 /** Waits until the nodes report the image, or the controller would place all instances on the first one. The wait has a timeout. */
-async function untilReported(context: OpContext, results: readonly PushedImage[]): Promise<void> {
+export async function untilReported(context: OpContext, results: readonly PushedImage[]): Promise<void> {
   const { clock, signal } = context;
   const untilMs = clock.monotonic() + reportPatienceMs;
   while (!signal.aborted && clock.monotonic() < untilMs) {

@@ -216,7 +216,7 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
  * Deploys a compose file as a stack. Returns the written records, the current run of each job, and the deleted records; stops after a step
  * in which one has an `error`. Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to
  * another stack or to none, `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters`,
- * `checkLeftData` and `findOldProject`. For a bundle with built images, it needs an `ImagesContext`, and throws as `sendBuiltImages`.
+ * `checkLeftData` and `findOldProject`. For a bundle with built images, it throws as `sendBuiltImages`.
  * `takeOver` needs the role `operator` for the cluster; `waitTakeover` then shows its progress.
  * @role deployer for stacks, changes
  */
@@ -235,10 +235,8 @@ export async function* deployStack(
   refuseUnsent(input.stack, grants, placed);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const services = changes.filter(isService).map(({ record }) => record as Service);
-  if (Object.keys(built).length > 0) {
-    if (!('findImage' in context)) throw new PhotonError('unsupported', 'the bundle has built images, but the caller cannot send images');
-    yield* sendBuiltImages(context, built, services);
-  }
+  const findImage = 'findImage' in context && input.origin?.type !== 'commit' ? context.findImage : undefined;
+  if (Object.keys(built).length > 0) yield* sendBuiltImages(context, { built, findImage, stack: input.stack }, services);
   yield* sendDirectories(context, placed.transfers);
   // Before the write: a secret that another deployment adds meanwhile is not unused.
   const others = (await secretNames(context, input.stack)).filter((name) => !secrets.some((one) => one.name === name));

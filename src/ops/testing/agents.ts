@@ -1,8 +1,10 @@
 // Agents in memory, for tests of operations and commands.
 import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
 import type { GitRequest } from '#api/git-protocol.ts';
-import type { PushRequest } from '#api/image-protocol.ts';
+import type { BuildQuestion } from '#api/build-protocol.ts';
+import type { ImageOfStack, PushRequest } from '#api/image-protocol.ts';
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Agents, PlacedInstance } from '#ops/core/agents.ts';
@@ -34,6 +36,10 @@ export interface MemoryNode {
   paths?: (peers: readonly string[]) => PathFacts[];
   /** Ids of pushed images. */
   images?: string[];
+  /** The log of its last build. */
+  buildLog?: string[];
+  /** Why its builds fail. */
+  buildFailure?: PhotonError | undefined;
   /** Such as a `MemoryGit`. */
   git?: { answer(stack: string | undefined, request: GitRequest): AsyncIterable<Uint8Array> };
 }
@@ -117,7 +123,7 @@ export class MemoryAgents implements Agents<never> {
     this.deleted.push(`${name} on ${nodeId}`);
   }
 
-  async keepImage(nodeId: string, id: string): Promise<boolean> {
+  async keepImage(nodeId: string, { id }: ImageOfStack): Promise<boolean> {
     return this.#node(nodeId).images?.includes(id) === true;
   }
 
@@ -134,6 +140,21 @@ export class MemoryAgents implements Agents<never> {
     const { git } = this.#node(nodeId);
     if (!git) throw new PhotonError('policy_refused', 'this node is no builder');
     yield* git.answer(stack, request);
+  }
+
+  /** The id of an image depends on its name and its commit. */
+  async *builds(nodeId: string, stack: string, question: BuildQuestion): AsyncGenerator<Uint8Array> {
+    const node = this.#node(nodeId);
+    if (question.type === 'forget') delete node.buildLog;
+    else if (question.type === 'build') {
+      node.buildLog = question.builds.map(({ image }) => `building ${image} from commit ${question.commit}`);
+      if (node.buildFailure) throw node.buildFailure;
+      const ids = question.builds.map(({ image }) => [image, `sha256:${sha256Hex(`${stack} ${image} ${question.commit}`)}`] as const);
+      node.images = [...new Set([...(node.images ?? []), ...ids.map(([, id]) => id)])];
+      yield Buffer.from(JSON.stringify(Object.fromEntries(ids.map(([image, id]) => [image, { id, volumes: [] }]))));
+    } else if (question.type === 'log' && node.buildLog) yield Buffer.from(`${node.buildLog.join('\n')}\n`);
+    else if (question.type === 'image' && node.images?.includes(question.id)) yield* ['2', '{}'].map((text) => Buffer.from(text));
+    else throw new PhotonError('not_found', 'the node does not have it');
   }
 
   async checkTunnel(nodeId: string, _request: TunnelRequest): Promise<void> {

@@ -33,6 +33,8 @@ const agentFunctions = {
   project: 'deployer',
   /** To send an image: a deployer chooses images anyway. */
   push: 'deployer',
+  /** Also their logs and images, which show the code of the stack. */
+  builds: 'deployer',
   /** To let a builder fetch from a URL. */
   git: 'deployer',
   /** To read the repository of a catalogue. */

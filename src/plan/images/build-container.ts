@@ -7,14 +7,19 @@ import type { UnitSpec } from '#plan/core/unit.ts';
 
 export const buildLimits = { cpuMillicores: 1000, memoryBytes: 1024 ** 3, processes: 512, minutes: 30 };
 
-/** Returns the spec of a build. All builds of a node have the same name, so that each removes what a crash has left on their bridge. */
+/** Returns the name of all builds of a node. So each removes what a crash has left on their bridge. */
+export function buildNameOf(nodeId: string): string {
+  return `build-${sha256Hex(nodeId).slice(0, 16)}`;
+}
+
+/** Returns the spec of a build. */
 export function buildSpecOf(
   { image_digest: base, revision = '', run, service }: NonNullable<VolumeOrder['app']>,
   { clusterId, network, nodeId }: { clusterId: string; nodeId: string; network: string },
 ): UnitSpec {
   const { cpuMillicores, memoryBytes, processes } = buildLimits;
   const { sandbox } = resolveRun(run);
-  const name = `build-${sha256Hex(nodeId).slice(0, 16)}`;
+  const name = buildNameOf(nodeId);
   return {
     order: name,
     labels: { cluster: clusterId, node: nodeId, service, instance: name, revision },

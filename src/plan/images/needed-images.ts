@@ -1,13 +1,19 @@
 // Decides which images nodes must keep. Pure.
 import type { Kind } from '#model/core/kinds.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { mostPushedImages } from './pushes.ts';
 import { fullReference } from './reference.ts';
 
 /** Records that name images. */
-const naming: ReadonlySet<Kind> = new Set(['service', 'revision', 'assignment']);
+const naming: ReadonlySet<Kind> = new Set(['service', 'revision', 'assignment', 'stack']);
+/** Of the images of kept deployments in the whole cluster: they must leave a node room for new ones. */
+const mostForRollbacks = mostPushedImages / 4;
 
-/** Returns the images of all services, kept revisions and instances, as full references; undefined if such a record is unreadable. */
-export function neededImages({ assignments, invalid, revisions, services }: ClusterTables): ReadonlySet<string> | undefined {
+/**
+ * Returns the images of all services, kept revisions and instances, and the newest built ones of each stack, as full references; undefined
+ * if such a record is unreadable.
+ */
+export function neededImages({ assignments, invalid, revisions, services, stacks }: ClusterTables): ReadonlySet<string> | undefined {
   if ([...invalid.values()].some(({ kind }) => naming.has(kind))) return undefined;
   const needed = new Set<string>();
   const add = (image: string | undefined): void => void (image !== undefined && needed.add(fullReference(image)));
@@ -17,5 +23,9 @@ export function neededImages({ assignments, invalid, revisions, services }: Clus
     add(record.built_image);
   }
   for (const { record } of [...assignments.values()].flatMap((all) => [...all.values()])) add(record.image_digest ?? record.run?.image);
+  const built = [...stacks.values()].flatMap(({ record: { deployments = [] } }) => [
+    ...[...new Set(deployments.flatMap(({ built_images: ids = [] }) => ids))].slice(0, mostForRollbacks).entries(),
+  ]);
+  for (const [, id] of built.sort(([a], [b]) => a - b).slice(0, mostForRollbacks)) add(id);
   return needed;
 }

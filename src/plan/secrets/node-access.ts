@@ -1,7 +1,8 @@
 // Decides which logins, secrets of routes and internal certificates a node gets. Pure.
 import { abilitiesOf } from '#model/core/drivers.ts';
-import type { Assignment, IngressTable } from '#model/core/generated.ts';
+import type { Assignment, IngressTable, Node, Stack } from '#model/core/generated.ts';
 import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { builderRole } from '#model/stacks/git.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 
 /** Returns why the node of this instance gets no login for the registry; undefined if it does. */
@@ -12,6 +13,11 @@ export function loginRefusal(
   const image = digest ?? run.image;
   if (image !== undefined && abilitiesOf(run).hasImage && registryHostOf(image) === registry) return undefined;
   return `the instance ${service}/${instance} has no image of this registry`;
+}
+
+/** Checks whether a node gets the logins of a stack for any registry: a Dockerfile may name each of them. */
+export function mayBuildFor(node: Node | undefined, stack: Stack | undefined): boolean {
+  return node?.roles?.includes(builderRole) === true && 'git' in (stack?.source ?? {});
 }
 
 /** A node, as the store has it now. */

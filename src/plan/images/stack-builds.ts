@@ -1,0 +1,143 @@
+// Decides what a builder accepts of the key `build` of a compose file, and how much of its machine a build gets. Pure.
+// Guarantees: a flag that is not listed here never reaches Docker, and every path is in the repository.
+import { imageReference } from '#model/apps/startable.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
+import { repositoryRoot } from '#model/stacks/git.ts';
+import { buildLimits } from './build-container.ts';
+
+/** A checked call of `docker build`. Its paths are in the repository. */
+export interface CheckedBuild {
+  image: string;
+  /** They name no path. */
+  flags: string[];
+  /** The values of `--build-arg`. */
+  args: [name: string, value: string][];
+  context: string;
+  /** Absent: `Dockerfile` in the context. `-`: it is inline. */
+  dockerfile?: string;
+  /** Additional ones. */
+  contexts: [name: string, path: string][];
+  secrets: { id: string; from: 'src' | 'env'; name: string }[];
+  /** The flags that are left out. */
+  ignored: string[];
+}
+
+const passed = ['--target', '--platform', '--label', '--no-cache', '--no-cache-filter', '--pull', '--shm-size', '--add-host', '--ulimit'];
+/** The builder has its own cache. */
+const ignored = ['--cache-from', '--cache-to'];
+const keysOfFlags: Readonly<Record<string, string>> = {
+  '--allow': 'build.entitlements or build.privileged',
+  '--network': 'this build.network',
+  '--ssh': 'build.ssh',
+};
+
+function splitAt(text: string): [string, string] {
+  const at = text.indexOf('=');
+  return at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
+}
+
+/** Checks the arguments of `docker build`, of which the last is the context. Throws `invalid_argument`, without quoting a value. */
+export function checkBuild({ args, image }: { image: string; args: readonly string[] }): CheckedBuild {
+  const refuse = (what: string): never => {
+    throw new PhotonError('invalid_argument', `could not build ${image.slice(0, 200)}: a builder does not allow ${what}`, {
+      next: 'Change the compose file. A build has only the files of its repository, and the network of a container',
+    });
+  };
+  const inside = (path: string, what: string): string =>
+    path.startsWith('/') && isWithin(normalizePath(path), repositoryRoot) ? normalizePath(path) : refuse(`${what} outside the repository`);
+  const isImage = (name: string): boolean => name.length <= 256 && imageReference.test(name);
+  if (!isImage(image)) refuse('this name of an image');
+  if (args.some((one) => one.includes('\0'))) refuse('a null character');
+  const context = inside(args.at(-1) ?? '', 'a context');
+  const build: CheckedBuild = { image, context, flags: [], args: [], contexts: [], secrets: [], ignored: [] };
+  for (const arg of args.slice(0, -1)) {
+    const [flag, value] = splitAt(arg);
+    const [name, named] = splitAt(value);
+    // Without `=`, a flag would take the next argument as its value.
+    const isWhole = arg !== flag || ['--no-cache', '--pull'].includes(flag);
+    if ((passed.includes(flag) && isWhole) || arg === '--network=none' || (flag === '--tag' && isImage(value))) build.flags.push(arg);
+    else if (ignored.includes(flag)) build.ignored.push(flag);
+    else if (flag === '--build-arg') build.args.push([name, named]);
+    else if (flag === '--file') build.dockerfile = value === '-' ? value : inside(value, 'a Dockerfile');
+    else if (flag === '--build-context' && named.startsWith('docker-image://')) build.flags.push(arg);
+    else if (flag === '--build-context') build.contexts.push([name, inside(named, 'a context')]);
+    else if (flag === '--secret') {
+      const [, id = refuse('this name of a secret'), from, source = ''] = /^id=([\w./-]+),(src|env)=(.*)$/s.exec(value) ?? [];
+      build.secrets.push(from === 'env' ? { id, from, name: source } : { id, from: 'src', name: inside(source, 'a secret') });
+    } else if (arg !== '--network=default') refuse(Object.hasOwn(keysOfFlags, flag) ? `${keysOfFlags[flag]}` : `this ${flag.slice(0, 40)}`);
+  }
+  return build;
+}
+
+/** Returns the words of a Dockerfile and its arguments that may be a registry. `docker.io` is the first. */
+export function registryWordsOf(dockerfile: string, { args, flags }: CheckedBuild): string[] {
+  const lines = dockerfile.split(/(?<!\\\r?)\n/).filter((line) => /^\s*(from\s|arg\s|#\s*syntax)|from=/i.test(line));
+  // An argument is often a secret, which must not become the host in a request.
+  const images = args.flatMap(([, value]) => (/^[\w-]+\.[\w.-]+(:\d+)?(\/|$)/.test(value) && imageReference.test(value) ? value : []));
+  return [...new Set(['docker.io', ...[...lines, ...images, ...flags].flatMap((text) => text.split(/:-|[\s="'/,{}]/))])];
+}
+
+/** From the agent's configuration. */
+export interface BuildSettings {
+  /** Absent: half of the machine's memory. */
+  memory_mb?: number;
+  disk_mb: number;
+}
+
+export interface StackBuildLimits {
+  cpuMillicores: number;
+  memoryBytes: number;
+  processes: number;
+  /** What one build may add to the disk, and what all caches keep. */
+  diskBytes: number;
+}
+
+const mebibyte = 1024 ** 2;
+
+/** Returns the limits of a build. At least half of the machine stays for apps, unless it has one CPU. */
+export function stackBuildLimits(settings: BuildSettings, machine: { cpuMillicores: number; memoryBytes: number }): StackBuildLimits {
+  return {
+    cpuMillicores: Math.max(1000, Math.floor(machine.cpuMillicores / 2)),
+    memoryBytes: (settings.memory_mb ?? Math.floor(machine.memoryBytes / 2 / mebibyte)) * mebibyte,
+    processes: 2048,
+    diskBytes: settings.disk_mb * mebibyte,
+  };
+}
+
+/** Describes the limits for the log. `missing`: those that the machine can't enforce. */
+export function describeLimits({ cpuMillicores, diskBytes, memoryBytes, processes }: StackBuildLimits, missing: readonly string[]): string {
+  const limits = { CPUs: cpuMillicores / 1000, memory: bytesText(memoryBytes), processes, disk: bytesText(diskBytes) };
+  const parts = Object.entries(limits).map(([name, value]) => `${name} ${missing.includes(name.replace('CPUs', 'CPU')) ? 'unlimited (no cgroup controller)' : value}`);
+  return `limits: ${parts.join(', ')}, time ${buildLimits.minutes} minutes`;
+}
+
+/** What is free on the disk of the builds. */
+export interface FreeSpace {
+  bytes: number;
+  /** The share of free inodes, from 0 to 1. */
+  inodes: number;
+}
+
+/** It stays free for apps. */
+const reserved: FreeSpace = { bytes: 2048 * mebibyte, inodes: 0.05 };
+
+/** Returns what the disk lacks for a build; undefined if it has room. A build begins only with more room than it may leave. */
+export function diskShortage({ bytes, inodes }: FreeSpace, phase: 'begins' | 'runs'): string | undefined {
+  const factor = phase === 'begins' ? 1.5 : 1;
+  if (bytes < factor * reserved.bytes) return `the disk of the builder has less than ${bytesText(factor * reserved.bytes)} free`;
+  return inodes < factor * reserved.inodes ? 'the disk of the builder has almost no free inodes' : undefined;
+}
+
+/** Returns the stacks whose caches a builder removes. The most recently used ones stay, as far as they fit. */
+export function cachesToRemove(caches: readonly { stack: string; bytes: number; usedAtMs: number }[], limitBytes: number): string[] {
+  let left = limitBytes;
+  return caches
+    .toSorted((a, b) => b.usedAtMs - a.usedAtMs)
+    .flatMap(({ bytes, stack }) => {
+      if (bytes > left) return [stack];
+      left -= bytes;
+      return [];
+    });
+}

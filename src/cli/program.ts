@@ -328,7 +328,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addStoreCommands(program, host.env);
   addClusterCommands(program, host.env, host.stdin);
   addComposeCommands(program, host);
-  addStackCommands(program, host.env);
+  addStackCommands(program, host);
   addCompletionCommands(program, {
     ...host,
     open: (flags) => openStore(flags, host),

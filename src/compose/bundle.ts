@@ -70,11 +70,12 @@ function resolvePath(directory: string, path: string, home: () => string): strin
   return normalizePath(whole);
 }
 
-/** Converts the files once, and keeps what the conversion reads. `images`: those that need an entry in `image_volumes`. */
+/** Converts the files once, and keeps what the conversion reads. `images`: those that need an entry in `image_volumes`. The bundle does not get the `clusterVariables`. */
 export function packBundle(
   request: Pick<ComposeBundle, 'names' | 'directory' | 'env_files' | 'profiles'>,
   machine: ComposeMachine,
   stack: string | undefined,
+  clusterVariables: Readonly<Record<string, string>> = {},
 ): { bundle: ComposeBundle; images: string[]; builds: ImageBuild[] } {
   const bundle: ComposeBundle = { ...request, variables: {}, files: {} };
   const variables = new Map<string, string>();
@@ -98,6 +99,7 @@ export function packBundle(
   const conversion = convertCompose({
     ...composeInputOf(bundle),
     variables: { get },
+    clusterVariables,
     files: { read, resolve },
     ...(stack !== undefined && { stack }),
   });

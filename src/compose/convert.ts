@@ -1,5 +1,6 @@
 // Converts compose files to records. Pure: all files are read through `files`.
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a key is refused.
+import { backupCommandsOf } from '#model/backups/backups.ts';
 import type { Service } from '#model/core/generated.ts';
 import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
 import { isCalled } from '#model/network/ports.ts';
@@ -15,7 +16,7 @@ import { checkFields, checkModel } from './check.ts';
 import { pullPolicyOf } from './container-keys.ts';
 import { join } from './deploy.ts';
 import { collectFindings, type Finding, type Report, sortFindings } from './file/findings.ts';
-import { overlay, type Variables } from './file/interpolate.ts';
+import { ClusterVariables, overlay, type Variables } from './file/interpolate.ts';
 import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, itemsOf, type Part, textOf, withFields } from './file/part.ts';
 import { asHook, ownerOfHook, withPreStartJobs } from './hooks.ts';
@@ -41,6 +42,8 @@ export interface ComposeInput {
   envFiles: readonly string[];
   /** The environment of the operator, which has precedence over env files. */
   variables: Variables;
+  /** They have precedence over all others, and count as the last lines of the project's `.env`. */
+  clusterVariables?: Readonly<Record<string, string>>;
   profiles: readonly string[];
   files: Files;
   /** The places of relative paths, by absolute path. Without it, they stay paths of the machine. */
@@ -76,6 +79,12 @@ export interface Conversion {
   secrets: GivenSecret[];
   /** For the services with labels for Traefik and no route, by the name of the record. */
   traefik: ReadonlyMap<string, TraefikRoutes>;
+  /** The names of the `clusterVariables` that the files use. */
+  usedVariables: string[];
+  /** The absolute paths of all compose files, also of included ones. */
+  sources: string[];
+  /** For a deployment: the backup settings at the top of the files, without commands. The services do not have them. */
+  backup?: Service['backup'];
 }
 
 interface Draft {
@@ -87,8 +96,11 @@ interface Draft {
 
 export function convertCompose(input: ComposeInput): Conversion {
   const { findings: found, report } = collectFindings();
-  const project = loadProject(input, { findings: found, report });
-  const drafts = project ? draftsOf(project, input, report) : [];
+  const loader = new Loader(input.files, report);
+  const cluster = new ClusterVariables(input.clusterVariables);
+  const project = loadProject(input, { loader, cluster }, { findings: found, report });
+  const { backup, ofServices } = splitBackup(project && backupOfStack(project.model, report), input);
+  const drafts = project ? draftsOf(project, input, ofServices, report) : [];
   const builds = buildsOf(drafts.map(({ scope }) => scope));
   const services = drafts.map((draft) => {
     const { scope } = draft;
@@ -108,17 +120,30 @@ export function convertCompose(input: ComposeInput): Conversion {
   const own = { name: ownName, directory, services: names };
   const pullPolicies = new Map(drafts.map(({ record, scope }) => [record.name, pullPolicyOf(scope)]));
   const namedNetworks = new Map(drafts.map(({ record, scope }) => [record.name, namedNetworksOf(scope)]));
-  const known = { project: own, pullPolicies, namedNetworks, inactive, relative, findings };
+  const known = {
+    project: own,
+    pullPolicies,
+    namedNetworks,
+    inactive,
+    relative,
+    findings,
+    usedVariables: [...cluster.used].sort(),
+    sources: [...loader.sources],
+    backup,
+  };
   if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], builds: [], secrets: [], traefik: new Map() };
   return { ...known, services, builds, secrets: [...(project?.secrets.values() ?? [])], traefik: traefikRoutesOf(drafts) };
 }
 
-function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeof collectFindings>): Project | undefined {
+function loadProject(
+  input: ComposeInput,
+  { cluster, loader }: { loader: Loader; cluster: ClusterVariables },
+  { findings, report }: ReturnType<typeof collectFindings>,
+): Project | undefined {
   const { envFiles, files, from, names, profiles } = input;
-  const loader = new Loader(files, report);
   const directory = files.resolve(files.resolve(from, names[0] ?? ''), '..');
-  const known =
-    envFiles.length > 0 ? loader.variables(envFiles, from, input.variables) : loader.variables(['.env'], directory, input.variables, false);
+  const given = overlay(cluster, input.variables);
+  const known = envFiles.length > 0 ? loader.variables(envFiles, from, given) : loader.variables(['.env'], directory, given, false);
   const application = { files: names, from, directory, variables: known };
   const own = known.get('COMPOSE_PROJECT_NAME') || loader.projectName(application) || (directory.split('/').at(-1) ?? '');
   const ownName = own.toLowerCase().replaceAll(/^[^a-z0-9]+|[^a-z0-9_-]/g, '') || 'default';
@@ -145,6 +170,7 @@ function loadProject(input: ComposeInput, { findings, report }: ReturnType<typeo
     stack,
     model,
     variables,
+    cluster,
     files,
     built: input.built ?? new Set(),
     directory,
@@ -191,7 +217,7 @@ function reportTopLevel(model: Part, report: Report): void {
       }
 }
 
-function draftsOf(project: Project, { imageVolumes = new Map(), taken }: ComposeInput, report: Report): Draft[] {
+function draftsOf(project: Project, { imageVolumes = new Map(), taken }: ComposeInput, backup: Service['backup'], report: Report): Draft[] {
   const drafts = [...fieldsOf(fieldsOf(project.model).get('services'))].map(([service, part]) => {
     const scope: Scope = {
       service,
@@ -205,7 +231,6 @@ function draftsOf(project: Project, { imageVolumes = new Map(), taken }: Compose
     const record = join([networkFieldsOf(scope), ...pieces.map(({ piece }) => piece)]);
     return { scope, origins, record: join([record, attachmentFieldsOf(record, scope)]) };
   });
-  const backup = backupOfStack(project.model, report);
   const finished = drafts.map((draft) => {
     const { record, scope } = draft;
     const whole = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
@@ -238,6 +263,13 @@ function backupOfStack(model: Part, report: Report): Service['backup'] {
     if (name !== 'backup') report('refused', at, `x-photoncloud.${name}`, 'only backup holds for a whole stack; move it to a service');
   for (const { at, path, why } of problems) report('refused', at, `x-photoncloud${path}`, why);
   return problems.length > 0 ? undefined : piece.backup;
+}
+
+/** Separates what the record of a stack has from what each service gets. Commands run in an image, and a grant must cover them. */
+function splitBackup(all: Service['backup'], { isDeployment }: ComposeInput): Record<'backup' | 'ofServices', Service['backup']> {
+  if (!all || !isDeployment) return { backup: undefined, ofServices: all };
+  const { after: _after, before: _before, dump: _dump, load: _load, ...backup } = all;
+  return { backup, ofServices: backupCommandsOf({ backup: all }).backup };
 }
 
 /** Lists the paths of the fields that a piece sets, such as `replicas` and `run.env`. */

@@ -1,4 +1,5 @@
 // Volumes and tmpfs of compose files.
+import { relativePath } from '#model/core/path.ts';
 import type { Run } from '#model/core/generated.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
@@ -172,10 +173,8 @@ function copyOf(found: FoundFile, path: string, target: string, scope: Scope): R
 }
 
 function relativeName(path: string, { directory }: Project): string {
-  const [from, to] = [directory, path].map((one) => one.split('/').filter(Boolean)) as [string[], string[]];
-  const differs = from.findIndex((part, at) => part !== to[at]);
-  const up = differs < 0 ? ['.'] : from.slice(differs).map(() => '..');
-  return [...up, ...to.slice(differs < 0 ? from.length : differs)].join('/');
+  const way = relativePath(directory, path);
+  return /^\.\.?(\/|$)/.test(way) ? way : `./${way}`;
 }
 
 function addRelative(

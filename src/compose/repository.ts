@@ -1,5 +1,5 @@
 // Packs the compose files of a commit. The caller does not know which files they use, so it repeats this until none is missing. Pure.
-// Guarantees: no path outside of the repository exists, and only the given variables are set.
+// Guarantees: no path outside of the repository exists, and only the given variables are set. They are those of the cluster.
 import { PhotonError } from '#model/core/errors.ts';
 import { isWithin } from '#model/core/path.ts';
 import { type RepositoryFile, repositoryRoot, submoduleError } from '#model/stacks/git.ts';
@@ -30,7 +30,7 @@ export function packRepository(
     return { kind: 'file', mode: found.is_executable ? '0755' : '0644', owner: '0:0', ...content };
   };
   const names = given ?? usualFiles((name) => read(`${request.directory}/${name}`) !== undefined);
-  const packed = names && packBundle({ ...request, names }, { home: '/root', variables: new Map(Object.entries(variables)), read }, stack);
+  const packed = names && packBundle({ ...request, names }, { home: '/root', variables: new Map(), read }, stack, variables);
   if (missing.size > 0) return { missing: [...missing] };
   const [submodule] = submodules;
   if (submodule !== undefined) throw submoduleError(submodule);

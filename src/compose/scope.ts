@@ -4,7 +4,7 @@ import type { Run, Service } from '#model/core/generated.ts';
 import type { Attachment } from '#plan/stacks/external-networks.ts';
 import type { Place, RelativePath } from '#plan/stacks/paths.ts';
 import type { Effect } from './file/findings.ts';
-import type { Variables } from './file/interpolate.ts';
+import type { ClusterVariables, Variables } from './file/interpolate.ts';
 import type { Files } from './file/load.ts';
 import { type Fields, fieldsOf, type Part, textOf } from './file/part.ts';
 import type { ServiceName } from './names.ts';
@@ -26,6 +26,7 @@ export interface Project {
   /** All compose files as one. */
   model: Part;
   variables: Variables;
+  cluster: ClusterVariables;
   files: Files;
   /** The stack of all services. */
   stack: string | undefined;

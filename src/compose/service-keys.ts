@@ -31,7 +31,10 @@ function fileVariables(part: Part, key: string, { project, report }: Scope): [st
   return itemsOf(part).flatMap((item) => {
     const keys = fieldsOf(item);
     const path = textOf(keys.get('path') ?? item);
-    const text = project.files.read(project.files.resolve(item.source.directory, path))?.text;
+    const whole = project.files.resolve(item.source.directory, path);
+    // A repository has no .env, so the variables of the cluster are also enough without it.
+    const ofCluster = key === 'env_file' && whole === project.files.resolve(project.directory, '.env') ? project.cluster.all() : [];
+    const text = project.files.read(whole)?.text ?? (ofCluster.length > 0 ? '' : undefined);
     if (text === undefined) {
       if (!keys.has('required') || isOn(keys.get('required'))) report('refused', item, key, `there is no text file ${path}`);
       return [];
@@ -41,7 +44,7 @@ function fileVariables(part: Part, key: string, { project, report }: Scope): [st
       refuse: (why: string) => report('note', item, `a value in ${path} is kept as it is`, why),
       missing: (name: string) => report('note', item, path, `the variable ${name} is not set, so an empty text is used`),
     };
-    return [...parseEnvFile(text, context, textOf(keys.get('format')) === 'raw')];
+    return [...parseEnvFile(text, context, textOf(keys.get('format')) === 'raw'), ...ofCluster];
   });
 }
 

@@ -75,12 +75,15 @@ export { runOnce } from './jobs/one-off.ts';
 export { followJobOutput, readJobOutput } from './jobs/output.ts';
 export { runJob, stopRun, waitRun } from './jobs/runs.ts';
 export { buildLog } from './stacks/build.ts';
-export { restartStack, rollbackStack, selectServices, stackVariables, startStack, stopStack } from './stacks/control.ts';
+export { restartStack, selectServices, stackVariables, startStack, stopStack } from './stacks/control.ts';
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack, pullStack, waitDeployed } from './stacks/deploy.ts';
 export { handBackStack, waitTakeover } from './stacks/hand-back.ts';
+export { compareDeployments, exportStack, stackHistory } from './stacks/history.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
+export { editStack, readStackFile, rollbackStack, setStackVariables } from './stacks/redeploy.ts';
+export { readStackVariables } from './stacks/variables.ts';
 
 // Databases
 export { startDatabaseRestore } from './databases/restore.ts';

@@ -77,7 +77,7 @@ async function undo(context: Context, service: string, flags: GrantFlags, toRevi
 }
 
 /** Returns the text after the name of the service. */
-export function describeUndone({ changed, differences, grant, id, resumed, secrets, target }: Undone): string {
+function describeUndone({ changed, differences, grant, id, resumed, secrets, target }: Undone): string {
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
   if (!changed) return `is at ${about} already`;
   const failed = target.failed ? '; its last rollout failed, and is tried again' : '';

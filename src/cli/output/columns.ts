@@ -324,7 +324,11 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   },
   reboot: { MACHINES: (r) => String(r.steps.length), DONE: 'done', STATE: outcomeText },
   'database-change': { SERVER: 'service', CHANGE: workOf, STATE: outcomeText },
-  stack: { STACK: 'stack', DEPLOYMENT: (r) => String(r.deployments?.[0]?.number ?? '-'), STATE: (r) => r.deployments?.[0]?.state ?? '-' },
+  stack: {
+    STACK: 'stack',
+    DEPLOYMENT: (r) => String(r.deployments?.[0]?.number ?? '-'),
+    VARIABLES: (r) => r.variables?.names.join(',') ?? '-',
+  },
   takeover: { STACK: 'stack', NODE: 'node_id', PHASE: 'phase', REASON: (r) => r.message ?? r.return_problem ?? r.problem ?? '' },
   'alert-channel': { NAME: 'name', HOST: 'host' },
   'alert-state': { NAME: 'name', OPEN: (r) => String(r.open.length) },

@@ -71,10 +71,13 @@ async function withValues({ ops }: Context, request: AccessRequest, isStored = f
   return { ...request, executes: { ...executes, run } };
 }
 
+/** `isStored`: as for `printRequests`. `isOwn`: the flag covers only what the user's own files decide. */
+export type ConsentFlags = GrantFlags & { isStored?: boolean; isOwn?: boolean };
+
 /** Runs an operation. If it needs a grant, prints the requests, and runs it again when the operator has confirmed them. */
 export async function withConsent<R>(
   context: Context,
-  { allowHostAccess, isStored, laterRevisions = false }: GrantFlags & { isStored?: boolean },
+  { allowHostAccess: hasFlag, isOwn, isStored, laterRevisions = false }: ConsentFlags,
   operation: (consent: Consent) => Promise<R>,
 ): Promise<R> {
   const { terminal } = context;
@@ -82,6 +85,16 @@ export async function withConsent<R>(
     return await operation({ laterRevisions });
   } catch (thrown) {
     if (!(thrown instanceof GrantNeeded)) throw thrown;
+    const isOfDeployer = isOwn === true && thrown.requests.some((one) => one.is_stored);
+    if (isOfDeployer && !terminal.ask)
+      throw new PhotonError(
+        'invalid_argument',
+        'these files need a grant, and use variables that a deployer may have set; nothing was written',
+        {
+          next: 'Run the command in a terminal to check their values, or set each yourself: photoncloud-ctl stack set-env STACK NAME',
+        },
+      );
+    const allowHostAccess = hasFlag && !isOfDeployer;
     // A variable such as LD_PRELOAD decides what executes. With the flag the operator has decided, and a pipeline would log the values.
     const needsValues = thrown.mayGrant && !allowHostAccess;
     const shown = needsValues ? await Promise.all(thrown.requests.map((one) => withValues(context, one, isStored))) : thrown.requests;

@@ -29,7 +29,7 @@ export function addEditCommand(program: Command, env: Environment): void {
     .addOption(laterFlag())
     .run((context, first, second, { force, ...flags }) => {
       const { kind, ids } = splitKind(first, second === undefined ? [] : [second]);
-      return edit(context, { kind, id: ids[0], force }, flags, env['VISUAL'] || env['EDITOR'] || 'vi');
+      return edit(context, { kind, id: ids[0], force }, flags, editorOf(env));
     });
 }
 
@@ -59,7 +59,10 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
   return showWait(context, context.ops.waitFloatingAddress({ previous, timeoutMs: addressTimeoutMs }), addressTimeoutMs);
 }
 
-async function runEditor(editor: string, file: string): Promise<void> {
+export const editorOf = (env: Environment): string => env['VISUAL'] || env['EDITOR'] || 'vi';
+
+/** Runs the editor on a file. Throws `aborted` if it fails. */
+export async function runEditor(editor: string, file: string): Promise<void> {
   // Needs a shell, because $EDITOR may contain arguments; the file name is passed as one argument.
   const child = spawn('/bin/sh', ['-c', `${editor} "$1"`, 'sh', file], { stdio: 'inherit' });
   const code = await new Promise<number | null>((resolve, reject) => {

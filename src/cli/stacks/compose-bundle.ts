@@ -51,19 +51,30 @@ function composeFiles(named: string | undefined): string[] {
   return names;
 }
 
+/** Packs the files of this machine, as `packBundle` does. Throws `invalid_argument` if there is no compose file. */
+export function packLocal(
+  { envFile = [], file, profile = [] }: ComposeFlags,
+  env: Environment,
+  stack: string | undefined,
+  clusterVariables?: Record<string, string>,
+): ReturnType<typeof packBundle> {
+  const request = { names: file ?? composeFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
+  const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
+  return packBundle(request, { home: homedir(), variables, read: readLocal }, stack, clusterVariables);
+}
+
 /**
- * Collects the bundle. Throws `invalid_argument` if there is no compose file. The bundle's conversion reports all other problems. `build`
- * builds an image, and returns its id.
+ * Collects the bundle. Throws as `packLocal`. The bundle's conversion reports all other problems. `build` builds an image, and returns its
+ * id.
  */
 export async function collectBundle(
-  { envFile = [], file, profile = [] }: ComposeFlags,
+  flags: ComposeFlags,
   env: Environment,
   stack?: string,
   build?: (one: ImageBuild) => Promise<string>,
+  clusterVariables?: Record<string, string>,
 ): Promise<ComposeBundle> {
-  const request = { names: file ?? composeFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
-  const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
-  const { builds, bundle, images } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
+  const { builds, bundle, images } = packLocal(flags, env, stack, clusterVariables);
   // First, because the volumes of the new images count.
   if (build) for (const one of builds) bundle.built = { ...bundle.built, [one.image]: await build(one) };
   const registries = new RegistryClient();

@@ -82,12 +82,12 @@ test('if one rollout of a stack is paused, restart changes no service', async ()
 
 test('rollback undoes only the last deployment that updated a service, and only once', async () => {
   const context = await shop();
-  await assert.rejects(ctl(context, 'stack', 'rollback', 'shop'), /no deployment has changed a revision/);
+  await assert.rejects(ctl(context, 'stack', 'rollback', 'shop'), /has no previous deployment/);
   await deploy(context, { db: 2 });
   await deploy(context, { db: 2, web: 2 });
   await deploy(context, { db: 2, web: 2 });
   await ctl(context, 'stack', 'restart', 'shop');
-  for (const text of [/shop-web returns to .*web:1\n[^]*\$\.run\.image: "web:2" → "web:1"\n/, /shop-web is at .*web:1 already/]) {
+  for (const text of [/rolls back to deployment 2\n[^]*\$\.run\.image: "web:2" → "web:1"\n/, /rolls back to deployment 2 again/]) {
     await ctl(context, 'stack', 'rollback', 'shop');
     assert.match(context.printed.out, text);
     assert.deepEqual(await both(context, ({ run }) => run?.image), ['db:2', 'web:1']);

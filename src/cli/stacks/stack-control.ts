@@ -1,15 +1,14 @@
-// stack stop|start|restart|rollback|logs|env: the verbs of Docker Compose for a stack, or for some of its services.
+// stack stop|start|restart|logs|env: the verbs of Docker Compose for a stack, or for some of its services.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import { follow, printResult } from '#cli/output/result.ts';
 import { printStackEvent } from '#cli/output/stack.ts';
 import { logOptions, logs } from '#cli/logs/index.ts';
-import { describeUndone, finishChanges } from '#cli/apps/rollout.ts';
+import { finishChanges } from '#cli/apps/rollout.ts';
 
 const verbs = [
   ['stop', 'stop the services of a stack; their records and data stay', 'stopStack', 'stopping', 'is stopped already'],
@@ -28,23 +27,13 @@ export function addStackControl(stacks: Command): void {
         const results = await shown(context, context.ops[operation]({ stack, services }));
         return finishChanges(context, results, ({ changed }) => (changed ? done : already), wait);
       });
-  stacks
-    .command('rollback <stack>')
-    .description('return the services that the last deployment updated to their previous revisions')
-    .addOption(allowFlag())
-    .addOption(waitFlag())
-    .run(async (context, stack, { wait, ...flags }) => {
-      const results = await withConsent(context, { ...flags, isStored: true }, (consent) =>
-        shown(context, context.ops.rollbackStack({ stack, ...consent })),
-      );
-      return finishChanges(context, results, describeUndone, wait);
-    });
   const ofBuild = new Option('--build [commit]', 'print the log of the last build in the cluster, or of the build of this commit');
   logOptions(stacks.command('logs <stack> [service...]').description('print the output of a stack, merged by time'))
     .addOption(ofBuild.conflicts(['since', 'tail', 'grep', 'previous', 'timestamps']))
     .run(async (context, stack, services, { build, ...options }) => {
       if (build !== undefined) {
-        if (services.length > 0) throw new PhotonError('invalid_argument', 'a build has one log for all services', { next: 'Name no service' });
+        if (services.length > 0)
+          throw new PhotonError('invalid_argument', 'a build has one log for all services', { next: 'Name no service' });
         const lines = context.ops.buildLog({ stack, follow: options.follow, ...(build !== true && { commit: build }) });
         return follow(lines, (line) => context.terminal.out(`${context.output === 'json' ? JSON.stringify(line) : line.text}\n`));
       }

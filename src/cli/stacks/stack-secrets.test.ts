@@ -63,13 +63,13 @@ async function printedBy(context: TestContext, command: () => Promise<number>): 
 
 const variables = (context: TestContext): Promise<string> => printedBy(context, () => ctl(context, 'stack', 'env', 'shop'));
 
-test('the store has no value, a deployer reads them, and the same variables in another order write nothing', async () => {
+test('the store has no value, a deployer reads them, and the same variables in another order change no service', async () => {
   const context = await cluster();
   assert.equal(await deploy(context, withToken('environment: { PLAIN: swordfish, EMPTY: "" }')), 0);
   assert.doesNotMatch(JSON.stringify([await context.store.list(''), context.printed]), /swordfish|sesame/);
-  const revision = await storeRevision(context);
+  const { kv } = await context.store.get(serviceKey);
   assert.equal(await deploy(context, withToken('environment: [EMPTY=, PLAIN=swordfish]')), 0);
-  assert.equal(await storeRevision(context), revision);
+  assert.deepEqual((await context.store.get(serviceKey)).kv, kv);
   assert.equal(await variables(context), '# shop-web\nEMPTY=\nPLAIN=swordfish\n');
   assert.deepEqual((await vaultOf(context).read({ scope: 'shop', name: 'compose.secret.token' }, undefined, 'anna')).value, token);
 });
@@ -122,10 +122,10 @@ test("a deployment's secret stays while a rollback needs it, and a person's secr
   await deploy(context, withToken('environment: { A: b }'));
   const key = await record(context, 1);
   await deploy(context, web('environment: { A: b }'));
-  assert.deepEqual(await secretNames(context, 'shop'), ['compose.env.shop-web', 'compose.secret.token', 'token']);
+  assert.deepEqual(await secretNames(context, 'shop'), ['compose.env.shop-web', 'compose.secret.token', 'stack:deployments', 'token']);
   await context.store.transact([], [{ type: 'delete', key }]);
   await deploy(context, web('environment: { A: b }'));
-  assert.deepEqual(await secretNames(context, 'shop'), ['compose.env.shop-web', 'token']);
+  assert.deepEqual(await secretNames(context, 'shop'), ['compose.env.shop-web', 'stack:deployments', 'token']);
   await record(context, 2);
   await ctl(context, 'stack', 'delete', 'shop', '--force');
   assert.deepEqual(await secretNames(context, 'shop'), ['token']);
@@ -139,14 +139,14 @@ test('the passwords of deleted services stay as long as their data, and a note s
   await deploy(context, `services: { web: { image: web }, ${db} }`);
   await putAs(context, volumeKey, { service: 'shop-db', slot: '0', node_id: 'a', sources: ['data'], created_at: '2026-12-01T00:00:00Z' });
   assert.equal(await deploy(context, web('init: true'), '--prune'), 0);
-  assert.deepEqual(await names(), ['compose.env.shop-db']);
+  assert.deepEqual(await names(), ['compose.env.shop-db', 'stack:deployments']);
   const printed = await printedBy(context, () => ctl(context, 'stack', 'delete', 'shop', '--force'));
   assert.match(printed, /passwords .* stay .*\n +photoncloud-ctl secret delete compose.env.shop-db --stack shop\n/);
   assert.equal(await ctl(context, 'secret', 'delete', 'compose.env.shop-db', '--stack', 'shop'), 0);
   await context.store.transact([], [{ type: 'delete', key: volumeKey }]);
   await deploy(context, web('environment: { A: b }, volumes: ["data:/data"]', 'volumes: { data: {} }'));
   await ctl(context, 'stack', 'delete', 'shop', '--force');
-  assert.deepEqual(await names(), ['compose.env.shop-web']);
+  assert.deepEqual(await names(), ['compose.env.shop-web', 'stack:deployments']);
 });
 
 test('an operator who is asked to grant a stored service sees the values of its variables, and a pipeline does not', async () => {

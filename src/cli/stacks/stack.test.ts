@@ -259,7 +259,7 @@ test('--prune leaves the services of a profile that is not enabled', async () =>
   assert.equal(context.printed.err, '');
 });
 
-test('of two versions that are deployed at once, one is written as a whole, and the other says what it left out', async () => {
+test('of two versions that are deployed at once, one is written as a whole, and the other writes no service', async () => {
   const context = await cluster();
   const collected = ['web:1', 'web:2'].map((image, at) => {
     const own = join(directory, `${at}.yaml`);
@@ -272,8 +272,8 @@ test('of two versions that are deployed at once, one is written as a whole, and 
         [],
     ),
   );
-  assert.deepEqual(await Promise.all(versions), [0, 4]);
-  assert.match(context.printed.err, /shop-setup was created meanwhile.*\nThe other services were not changed.*deploy again/);
+  const [first, second] = await Promise.allSettled(versions);
+  assert.deepEqual([first, second?.status === 'rejected' && second.reason.code], [{ status: 'fulfilled', value: 0 }, 'conflict']);
   const images = (await list<Service>(context, 'service')).map(({ run }) => run?.image);
   assert.deepEqual(images, ['db', 'web:1', 'web:1']);
   assert.equal((await list(context, 'job-run', 'shop-setup')).length, 1);

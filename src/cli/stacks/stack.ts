@@ -1,26 +1,26 @@
 // stack deploy|pull|list|status|delete|hand-back: manages services that are deployed together, from compose files.
+import { hostname } from 'node:os';
+import { dirname, resolve } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
-import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
-import type { Written } from '#ops/store/written.ts';
-import type { DeployInput } from '#ops/stacks/deploy.ts';
-import type { StackEvent } from '#ops/stacks/events.ts';
 import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
+import { allowFlag, laterFlag } from '#cli/output/host-access.ts';
 import { withLocalDocker } from '#cli/images/local-docker.ts';
-import type { Ports } from '#cli/core/operations.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { follow, printResult, printTable, progressContext } from '#cli/output/result.ts';
-import { followCompose, printPublished, printStackEvent } from '#cli/output/stack.ts';
+import { printPublished, printStackEvent } from '#cli/output/stack.ts';
 import type { Tone } from '#platform/terminal.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
-import { exitCodeOf, finishDryRun, printPreview } from '#cli/output/written.ts';
 import { composeOptions } from './compose.ts';
 import { finishDeletion } from '#cli/records/delete.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
+import { deploy, preview } from './deployment.ts';
+import { addStackHistory } from './history.ts';
+import { addStackRedeploy, type StackHost } from './redeploy.ts';
 import { addStackControl } from './stack-control.ts';
 
 /** What Docker Compose and Swarm call our commands. They only lead to ours, because their options differ. */
@@ -33,7 +33,8 @@ const otherNames = {
 };
 
 /** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
-export function addStackCommands(program: Command, env: Environment): void {
+export function addStackCommands(program: Command, host: StackHost): void {
+  const { env } = host;
   const stacks = program.command('stack').description('deploy compose files, and manage what they started');
   addDeploy(stacks, env);
   addPull(stacks);
@@ -45,6 +46,8 @@ export function addStackCommands(program: Command, env: Environment): void {
     .command('status <stack>')
     .description('show the services of a stack, and what they wait for')
     .run((context, stack) => status(context, stack));
+  addStackHistory(stacks, env);
+  addStackRedeploy(stacks, host);
   addStackControl(stacks);
   stacks
     .command('hand-back <stack>')
@@ -65,10 +68,11 @@ export function addStackCommands(program: Command, env: Environment): void {
     .command('delete <stack>')
     .description('stop and delete the services of a stack; the data in their volumes stays')
     .option('--force', 'confirm the deletion; without it, the command only shows what it would delete', false)
+    .option('--purge', 'also delete its history and variables, which otherwise stay with the data', false)
     .addOption(waitFlag())
-    .run(async (context, stack, { force, wait }) => {
+    .run(async (context, stack, { force, purge, wait }) => {
       const { terminal } = progressContext(context);
-      const records = await follow(context.ops.deleteStack({ stack, force }), (event) => printStackEvent(terminal, event));
+      const records = await follow(context.ops.deleteStack({ stack, force, purge }), (event) => printStackEvent(terminal, event));
       printResult(context, records, () => undefined);
       const deleted = records.filter((one) => one.action !== 'kept');
       return finishDeletion(context, deleted, wait);
@@ -98,14 +102,24 @@ function addDeploy(stacks: Command, env: Environment): void {
       const { localDirectories } = await import('./local-directories.ts');
       const directories = localDirectories(env);
       return withLocalDocker(env, context.signal, async (docker) => {
-        const bundle = await collectBundle(flags, env, stack, build ? (one) => docker.build(one, context.terminal.err) : undefined);
-        const input = { stack, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn, takeOver };
+        const variables = await context.ops.readStackVariables({ stack });
+        const bundle = await collectBundle(
+          flags,
+          env,
+          stack,
+          build ? (one) => docker.build(one, context.terminal.err) : undefined,
+          variables,
+        );
+        const directory = dirname(resolve(bundle.directory, bundle.names[0] ?? ''));
+        const origin = { type: 'files', machine: hostname(), directory } as const;
+        const input = { stack, origin, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn, takeOver };
         if (dryRun) return preview(context, input, { directories });
         const ports = { directories, findImage: docker.find };
         const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
         return deploy(context, stack, run, {
           allowHostAccess,
           laterRevisions,
+          isOwn: true,
           isTakeover: takeOver !== undefined,
           timeoutMs: takeOver?.timeoutMs ?? wait,
         });
@@ -123,42 +137,6 @@ function addPull(stacks: Command): void {
       const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
       return deploy(context, stack, run, { ...flags, isStored: true, timeoutMs: wait });
     });
-}
-
-async function preview(context: Context, input: DeployInput, ports: Ports): Promise<number> {
-  const { terminal } = progressContext(context);
-  const result = await followCompose(terminal, context.ops.diffStack(input, ports));
-  if (!result) return exitCodes.invalid;
-  printPreview(context, result);
-  for (const message of result.warnings) printStackEvent(terminal, { type: 'warning', message });
-  return finishDryRun(result);
-}
-
-async function deploy(
-  context: Context,
-  stack: string,
-  run: (consent: Consent) => AsyncGenerator<StackEvent, Written[]>,
-  { isTakeover, timeoutMs, ...flags }: GrantFlags & { isStored?: boolean; isTakeover?: boolean; timeoutMs: number | undefined },
-): Promise<number> {
-  const shown = progressContext(context);
-  const deployed = await withConsent(context, flags, (consent) =>
-    followCompose(shown.terminal, run(consent), consent.confirmed !== undefined),
-  );
-  if (!deployed) return exitCodes.invalid;
-  printResult(context, deployed, () => undefined);
-  const code = exitCodeOf(deployed);
-  if (code !== exitCodes.done || timeoutMs === undefined) return code;
-  if (isTakeover) {
-    const taken = await showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'running' }), forEverMs);
-    if (taken === exitCodes.interrupted) context.terminal.err('to see its progress: photoncloud-ctl get takeovers\n');
-    if (taken !== exitCodes.done) return taken;
-  }
-  const ended = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
-  if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
-  // The stack may have been deleted meanwhile, and the wait has already explained the failure.
-  const states = await follow(context.ops.stackStatus({ stack }), () => undefined).catch(() => []);
-  printPublished(shown.terminal, states);
-  return ended;
 }
 
 const toneOf = {

@@ -10,6 +10,25 @@ export function overlay(first: Variables, second: Variables): Variables {
   return { get: (name) => first.get(name) ?? second.get(name) };
 }
 
+/** The variables that are set in the cluster. Notes which of them the files use. */
+export class ClusterVariables implements Variables {
+  readonly used = new Set<string>();
+  readonly #values: ReadonlyMap<string, string>;
+
+  constructor(values: Readonly<Record<string, string>> = {}) {
+    this.#values = new Map(Object.entries(values));
+  }
+
+  get(name: string): string | undefined {
+    if (this.#values.has(name)) this.used.add(name);
+    return this.#values.get(name);
+  }
+
+  all(): [string, string][] {
+    return [...this.#values.keys()].map((name) => [name, this.get(name) ?? '']);
+  }
+}
+
 export interface Interpolation {
   variables: Variables;
   refuse: (why: string) => void;

@@ -48,6 +48,8 @@ const mostIncluded = 1000;
 const longestChain = 100;
 
 export class Loader {
+  /** The absolute paths of the compose files that were read. */
+  readonly sources = new Set<string>();
   readonly #files: Files;
   readonly #report: Report;
   #included = 0;
@@ -109,6 +111,7 @@ export class Loader {
   #documents(file: string, from: string, directory: string, variables: Variables): Part[] {
     const text = this.#text(file, from, startOf(file));
     if (text === undefined) return [];
+    this.sources.add(this.#files.resolve(from, file));
     const source: Source = { file, directory };
     const documents = parseCompose(text, source, (one, at) => interpolate(one, this.interpolation(variables, at)), this.#report);
     return documents.map((document) => {

@@ -1,10 +1,10 @@
-// Rules for `backup` of a service or of the cluster.
+// Rules for `backup` of a service, a stack or the cluster.
 import { backupCommandsOf } from './backups.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import type { ClusterMeta, Service } from '#model/core/generated.ts';
+import type { ClusterMeta, Service, Stack } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
-export function checkBackup(record: ClusterMeta | Service, refuse: Refuse): void {
+export function checkBackup(record: ClusterMeta | Service | Stack, refuse: Refuse): void {
   const { dump = [], stop } = record.backup ?? {};
   const run = 'run' in record ? record.run : undefined;
   if (!run || !abilitiesOf(run).isContainer)

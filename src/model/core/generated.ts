@@ -6494,19 +6494,6 @@ export interface Service {
    */
   stopped?: boolean;
   /**
-   * The last `stack deploy` that changed the revision, for `stack rollback`.
-   */
-  last_update?: {
-    /**
-     * Counts the updates of the stack.
-     */
-    number: number;
-    /**
-     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
-     */
-    previous_revision: string;
-  };
-  /**
    * Written by `rollout promote` and `rollout undo`, if the service has `update.canary`.
    */
   promoted?: {

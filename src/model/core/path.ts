@@ -20,3 +20,11 @@ export function isRuntimePath(target: string): boolean {
 export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
 }
+
+/** Returns the way from a directory to a path, such as `data`, `../data` or `.`. Both are absolute and normalized. */
+export function relativePath(directory: string, path: string): string {
+  const [from = [], to = []] = [directory, path].map((one) => one.split('/').filter(Boolean));
+  const differs = from.findIndex((part, at) => part !== to[at]);
+  const common = differs < 0 ? from.length : differs;
+  return [...from.slice(common).map(() => '..'), ...to.slice(common)].join('/') || '.';
+}

@@ -7,7 +7,6 @@ export const serviceOnly = [
   'mode',
   'replicas',
   'stopped',
-  'last_update',
   'returned_to',
   'promoted',
   'routes',

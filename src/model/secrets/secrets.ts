@@ -134,12 +134,17 @@ export function isOfDeployment(name: string): boolean {
   return name.startsWith(ofDeployment);
 }
 
+/** Returns the secret with the variables that are set in the cluster for a stack. No service can use it. */
+export const variablesSecret = (stack: string): SecretId => ({ scope: stack, name: 'stack:variables' });
+/** Returns the secret whose versions are the content of a stack's deployments. */
+export const deploymentsSecret = (stack: string): SecretId => ({ scope: stack, name: 'stack:deployments' });
+
 /** Encodes the value of a secret with `variables`. Their order does not change the result. */
 export function encodeVariables(variables: Readonly<Record<string, string>>): Buffer {
   return Buffer.from(JSON.stringify(Object.entries(variables).sort(([a], [b]) => (a < b ? -1 : 1))));
 }
 
-const mostVariables = 1024;
+export const mostVariables = 1024;
 
 /** Decodes a value from `encodeVariables`; undefined for any other value. */
 export function decodeVariables(value: Buffer): Map<string, string> | undefined {

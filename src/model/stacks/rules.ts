@@ -29,3 +29,6 @@ export function checkStackName(name: string): void {
     expected: 'up to 40 lower-case letters, digits and hyphens, such as immich',
   });
 }
+
+/** Checks whether a compose file can use a variable of this name. */
+export const isVariableName = (name: string): boolean => /^[A-Za-z_]\w{0,255}$/.test(name);

@@ -14,6 +14,7 @@ import type {
   Node,
   RunSpec,
   Service,
+  Stack,
 } from '#model/core/generated.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import { type Problem, type Refuse, show } from '#model/core/problem.ts';
@@ -55,7 +56,7 @@ export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
   else if (kind === 'container-range') checkContainerRange(record as ContainerRange, refuse);
   else if (kind === 'policy') checkPolicy(record as MTLSPolicy, refuse);
   if (kind === 'cluster') checkFloatingAddress(record as ClusterMeta, refuse);
-  if (kind === 'service' || kind === 'cluster') checkBackup(record as Service | ClusterMeta, refuse);
+  if (kind === 'service' || kind === 'cluster' || kind === 'stack') checkBackup(record as Service | ClusterMeta | Stack, refuse);
   return problems;
 }
 

@@ -252,7 +252,7 @@ export async function undoRollout(context: OpContext, input: OfService & Consent
 }
 
 /** Returns the revision of new instances: the requested one, or the previous one if the requested one failed or awaits its promotion. */
-export async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
+async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
   const [records, status] = await readRollout(context, service.name);
   const requested = requestedRevision(service, records, status);
   if (records.some(({ followed, revision }) => revision === requested && followed?.has_data)) return requested;

@@ -44,11 +44,13 @@ export async function includeInBackups(context: OpContext, input: { name: string
     const record = { ...meta, backup: { ...meta.backup, include: listOf(include, isIncluded), exclude: listOf(exclude, !isIncluded) } };
     for (const source of sources) {
       const saves = (one: Service): boolean =>
-        one.kind !== 'job' && backupSettingsOf(one, tables).isEnabled && coverageOf(source, one, { meta: { record } }) === 'included';
+        one.kind !== 'job' &&
+        backupSettingsOf(one, tables).isEnabled &&
+        coverageOf(source, one, { ...tables, meta: { record } }) === 'included';
       const writers = writersOf(source);
       if (writers.some(saves) !== isIncluded)
         throw new PhotonError('conflict', `${source} would ${isIncluded ? 'still not' : 'still'} be backed up`, {
-          next: `Check backup.enabled, backup.include and backup.exclude of ${writers.map((one) => one.name).join(', ')}. A job has no backups`,
+          next: `Check backup.enabled, backup.include and backup.exclude of ${writers.map((one) => one.name).join(', ')}, also in the record of their stack. A job has no backups`,
         });
     }
     return record;

@@ -1,20 +1,16 @@
-// Stops, starts, restarts and rolls back the services of a stack. Jobs stay as they are.
+// Stops, starts and restarts the services of a stack. Jobs stay as they are.
 // Guarantees: checks all services before the first write. Each operation throws `not_found` for an unknown stack or service.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
-import { keyOf } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkGranted, confirmedGrants } from '#ops/write/grants.ts';
-import type { Consent } from '#ops/write/grant-requests.ts';
+import { checkGranted } from '#ops/write/grants.ts';
 import { type Changed, changeRecord } from '#ops/store/change.ts';
-import { pausedError, restartService, rolloutHistory, type Undone, undoRollout, undoTarget, withRevision } from '#ops/apps/rollouts.ts';
+import { pausedError, restartService } from '#ops/apps/rollouts.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { showSecret } from '#ops/secrets/secrets.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
-import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
-import { rollbackTargets } from '#plan/stacks/rollback.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
 import { withStoppedDependencies } from '#plan/stacks/start.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
@@ -107,31 +103,4 @@ export async function* restartStack(context: OpContext, part: StackPart): AsyncG
     const restarted = await restartService(context, { service: name, keepsPin: true });
     return stopped ? start(context, name) : restarted;
   });
-}
-
-/**
- * Returns the services that the last update changed to their revisions before it. Throws as `undoRollout`.
- * @role deployer for stacks, changes
- */
-export async function* rollbackStack(
-  context: OpContext,
-  { stack, ...consent }: { stack: string } & Consent,
-): AsyncGenerator<MessageEvent, Undone[]> {
-  const targets = rollbackTargets(yield* selectPermanent(context, { stack }));
-  if (targets.length === 0)
-    throw new PhotonError('not_found', `no deployment has changed a revision of the stack ${stack}`, {
-      next: 'To return one service to its previous revision: photoncloud-ctl rollout undo SERVICE',
-    });
-  const subjects = await inOrder(targets, async ({ revision, service }) => {
-    const history = await rolloutHistory(context, { service: service.name });
-    const target = undoTarget(service, history, undefined, revision);
-    const key = keyOf(context.clusterId, 'service', service.name);
-    const record = withRevision(service, target, history);
-    checkVersions(record, await readVersions(context, [record]), target);
-    return { kind: 'service', key, record, before: service } as const;
-  });
-  await confirmedGrants(context, subjects, { ...consent, isUndo: true });
-  return await inOrder(targets, ({ revision, service }) =>
-    undoRollout(context, { ...consent, service: service.name, toRevision: revision }),
-  );
 }

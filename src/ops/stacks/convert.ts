@@ -29,7 +29,7 @@ export interface ConvertInput {
  */
 export async function* convertRecords(
   context: Pick<OpContext, 'parse' | 'person'>,
-  { bundle, stack }: ConvertInput,
+  { bundle, clusterVariables = {}, stack }: ConvertInput & Pick<ComposeInput, 'clusterVariables'>,
   running: readonly Service[],
   place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
@@ -41,6 +41,7 @@ export async function* convertRecords(
   const input = {
     built: new Set(built.keys()),
     isDeployment: place !== undefined,
+    clusterVariables,
     ...(stack !== undefined && { stack }),
   };
   const first = await parse(context, 'compose', bundle, input);

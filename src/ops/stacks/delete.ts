@@ -1,17 +1,20 @@
-// Deletes the services, jobs and policies of a stack. Its data and the secrets of people stay; those of its deployments stay with the data.
+// Deletes the services, jobs and policies of a stack. Its data and the secrets of people stay. Its history, its variables and the secrets of
+// its deployments stay with the data.
 import { count } from '#model/core/count.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Service, Volume } from '#model/core/generated.ts';
-import { isOfDeployment } from '#model/secrets/secrets.ts';
+import { deploymentsSecret, isOfDeployment, variablesSecret } from '#model/secrets/secrets.ts';
 import { refuseServerInUse } from '#ops/write/database-guards.ts';
 import { deleteFound } from '#ops/write/delete.ts';
-import { readRecords } from '#ops/store/read.ts';
-import type { Written } from '#ops/store/written.ts';
-import type { SecretsContext } from '#ops/core/secret-values.ts';
+import { readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { isComplete, type Written } from '#ops/store/written.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { builtImagesOf } from '#plan/stacks/built-images.ts';
+import { refuseOthers } from './claim.ts';
 import type { StackEvent } from './events.ts';
-import { findStack } from './records.ts';
-import { deleteUnused, secretNames } from './secrets.ts';
+import { changeStackRecord } from './record.ts';
+import { findStack, readStack } from './records.ts';
+import { deleteUnused, leavesData, secretNames } from './secrets.ts';
 import { keyIdsOf, recordsIn } from '#plan/core/entries.ts';
 
 /** Data of a deleted service that stays on a node; `id` is `SERVICE/SLOT`. */
@@ -23,27 +26,43 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
 
 /**
  * Deletes a stack, and keeps its data. Returns the deleted records, then the data that stays. Throws `not_found`, and without `force` an
- * `invalid_argument` that lists the services.
+ * `invalid_argument` that lists the services. `purge`: deletes its history and variables even if data stays, also after an earlier deletion.
  * @role deployer for stacks, changes
  */
 export async function* deleteStack(
   context: SecretsContext,
-  { force, stack }: { stack: string; force?: boolean },
+  { force, purge = false, stack }: { stack: string; force?: boolean; purge?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
-  const { policies, services } = yield* findStack(context, stack);
+  const isLeft = purge && ((await readOne(context, 'stack', [stack])) ?? (await secretNames(context, stack)).some(isOfRecord(stack)));
+  const { policies, services } = yield* (isLeft ? readStack : findStack)(context, stack);
   const names = services.map((one) => keyIdsOf(one)[0] ?? '');
   // Even with `force`: it confirms only the deletion of this stack.
   await refuseServerInUse(context, names);
   if (force !== true)
-    throw new PhotonError('invalid_argument', `this would stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`, {
-      where: `stack ${stack}`,
-      next: 'To delete them, add --force. The data in their volumes stays, and with it the passwords of their compose file',
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      names.length > 0
+        ? `this would stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`
+        : 'this would delete its history and variables',
+      {
+        where: `stack ${stack}`,
+        next: 'To delete them, add --force. The data in their volumes stays, and with it the passwords of their compose file',
+      },
+    );
+  const record = await readRecord(context, 'stack', [stack]);
+  if (record) refuseOthers(context, record, undefined);
+  // First, so that the source does not deploy the services again.
+  if (record?.source) await changeStackRecord(context, stack, (one) => ({ ...one, source: undefined }));
   const records = await Promise.all([...services, ...policies].map((one) => deleteFound(context, one)));
   const secrets = await secretNames(context, stack);
   records.push(...(yield* deleteUnused(context, stack, secrets, services)));
+  const stays = !isComplete(records) || (!purge && (await leavesData(context, stack, services)));
+  const failures = stays ? [] : yield* deleteRecord(context, stack, secrets);
+  records.push(...failures);
   yield { type: 'deleted', records };
-  const created = secrets.filter((name) => !isOfDeployment(name));
+  if (stays && record)
+    yield { type: 'note', message: `Its history and variables stay with its data. To delete them: ${purgeCommand(stack)}` };
+  const created = secrets.filter((name) => !isOfDeployment(name) && !isOfRecord(stack)(name));
   if (created.length > 0)
     yield { type: 'note', message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}` };
   const volumes = await readRecords(context, 'volume');
@@ -57,6 +76,23 @@ export async function* deleteStack(
     ({ node_id, service, slot, sources }): KeptVolume => ({ kind: 'volume', id: `${service}/${slot}`, action: 'kept', node_id, sources }),
   );
   return [...records, ...places];
+}
+
+const isOfRecord = (stack: string) => (name: string) => [variablesSecret, deploymentsSecret].some((of) => of(stack).name === name);
+const purgeCommand = (stack: string): string => `photoncloud-ctl stack delete ${stack} --force --purge`;
+
+/** Deletes the record of a stack, and then its secrets. Returns the record if that has failed; a secret that stays is only a warning. */
+async function* deleteRecord(context: SecretsContext, stack: string, secrets: readonly string[]): AsyncGenerator<StackEvent, Written[]> {
+  const found = await readOne(context, 'stack', [stack]);
+  const deleted = found && (await deleteFound(context, found));
+  if (deleted?.error) return [deleted];
+  try {
+    for (const name of secrets.filter(isOfRecord(stack))) await withSecrets(context, (port) => port.delete({ scope: stack, name }));
+  } catch (thrown) {
+    const problem = `could not delete the kept files and variables: ${asPhotonError(thrown).message}`;
+    yield { type: 'warning', message: `${problem}. To delete them: ${purgeCommand(stack)}` };
+  }
+  return [];
 }
 
 /** Lists the data of other services in the same volumes or directories of a node. */

@@ -3,11 +3,10 @@
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { count } from '#model/core/count.ts';
-import { revisionOf } from '#model/apps/revision.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DeploymentOrigin, MTLSPolicy, Service, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
-import { checkStackName } from '#model/stacks/rules.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type ImagesContext, sendBuiltImages } from '#ops/images/push.ts';
 import { type Change, plannedOf, grantSubject } from '#ops/write/change.ts';
@@ -18,32 +17,42 @@ import type { OpContext } from '#ops/core/context.ts';
 import { refuseRenames } from '#ops/write/database-guards.ts';
 import { type Provision, planDatabases } from '#ops/databases/provide.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/write/grants.ts';
-import type { Consent } from '#ops/write/grant-requests.ts';
+import { type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
 import { ensureRun, runRows } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/store/change.ts';
 import { deleteFound } from '#ops/write/delete.ts';
 import { parseWholeIds } from '#ops/store/kinds.ts';
 import { checkExists, readRecords } from '#ops/store/read.ts';
 import { isComplete, type Written } from '#ops/store/written.ts';
-import { currentRevision } from '#ops/apps/rollouts.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { targetOf } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { serviceRows } from '#ops/apps/wait/services.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
-import { grantsUnseenImage } from '#plan/stacks/built-images.ts';
+import { builtImagesOf, grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { type DataChoice, refusal, twinsOf } from '#plan/stacks/existing-data.ts';
 import { withAllowedName } from '#plan/stacks/container-names.ts';
 import { decideOldData, type OldProject, type PlannedTakeover, planTakeover } from '#plan/stacks/takeover.ts';
 import { withAttachment } from '#plan/stacks/external-networks.ts';
-import { lastUpdateOf } from '#plan/stacks/rollback.ts';
+import { requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
+import { pinnedDigestOf } from '#plan/images/reference.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { withStoredPin } from '#plan/stacks/pulls.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
+import { asDeployment, refuseOthers } from './claim.ts';
 import { selectServices, type StackPart } from './control.ts';
 import { convertRecords } from './convert.ts';
-import { type Placed, placePaths, readFacts, refuseUnsent, sendDirectories, type StackContext } from './directories.ts';
+import {
+  type Placed,
+  placePaths,
+  readArchives,
+  readFacts,
+  refuseUnsent,
+  sendDirectories,
+  type StackContext,
+  withArchives,
+} from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { checkNamedNodes, findExisting } from './existing.ts';
 import { findAttachments } from './external-networks.ts';
@@ -59,9 +68,12 @@ import {
   withTakenHostnames,
   withTakenImages,
 } from './take-over.ts';
+import { type Content, largestPlainContent, readStackRecord } from './record.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
+import { refuseBeyondStack, remarkSettings, stageVariables } from './stored-input.ts';
 import { warnOfUnreadLabels } from './traefik.ts';
+import { type PlannedVariables, planVariables } from './variables.ts';
 import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
 import { recordsIn, recordIn } from '#plan/core/entries.ts';
 
@@ -85,7 +97,18 @@ export interface DeployInput extends Consent, DataChoice {
   source?: Stack['source'];
 }
 
+/** Marks a bundle as made of kept content, which any deployer of the stack may have written. */
+export interface Kept {
+  /** Only for a rollback: as `imagesAfter` returns them. */
+  images: ReadonlyMap<string, string> | undefined;
+}
+
 interface StackPlan extends Pick<Provision, 'writeShared'> {
+  read: Stack;
+  variables: PlannedVariables;
+  converted: Conversion;
+  /** The user has not chosen all that the records have. */
+  isStored: boolean;
   changes: Change[];
   present: StackRecords;
   left: Leftovers;
@@ -106,6 +129,7 @@ interface Converted {
 async function* convertForNodes(
   context: StackContext,
   { bundle, dataOn, ignoreDataOn, prune, stack, takeOver }: DeployInput,
+  { clusterVariables, isKept }: { clusterVariables: Record<string, string>; isKept: boolean },
   services: readonly Service[],
   others: readonly Service[],
 ): AsyncGenerator<StackEvent, Converted> {
@@ -114,7 +138,7 @@ async function* convertForNodes(
   let old: OldProject | undefined;
   const last = await readLastTakeover(context, stack);
   const done = services.length > 0 && last.record?.phase === 'running' ? last.record : undefined;
-  const converted = yield* convertRecords(context, { bundle, stack }, services, async function* (first) {
+  const converted = yield* convertRecords(context, { bundle, stack, clusterVariables }, services, async function* (first) {
     const { project, relative, services: desired } = first;
     const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn, isTakenOver: done !== undefined };
     const readImages = Object.keys(bundle.image_volumes ?? {});
@@ -142,28 +166,41 @@ async function* convertForNodes(
   const isStaying = ({ name }: Service): boolean => prune !== true || converted.inactive.includes(name);
   const staying = services.filter((one) => isStaying(one) && !converted.services.some(({ name }) => name === one.name));
   const holders = { services: [...others, ...staying], containers: ofData && !old ? await findOldNames(context, ofData) : [] };
-  const named = converted.services.map((service) => (ofData ? withAllowedName(service, ofData, holders) : { service }));
+  const forNames = ofData && { ...ofData, mayGrant: ofData.mayGrant && !isKept };
+  const named = converted.services.map((service) => (forNames ? withAllowedName(service, forNames, holders) : { service }));
   for (const { warning: message } of named) if (message !== undefined) yield { type: 'warning', message };
   converted.services = named.map(({ service }) => service);
   return { converted, placed, ofData, old };
 }
 
-async function* planStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, StackPlan> {
+async function* planStack(context: StackContext, input: DeployInput, kept?: Kept): AsyncGenerator<StackEvent, StackPlan> {
   const { bundle, keepImages, prune, stack, takeOver } = input;
   await checkExists(context);
-  const present = yield* readStack(context, stack);
-  const services = recordsIn(present.services);
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
-  checkStackName(stack);
+  // Before the services: the claim then fails if another deployment has changed them.
+  const read = (await readStackRecord(context, stack)) ?? { stack };
+  refuseOthers(context, read, input.basedOn);
+  const present = yield* readStack(context, stack);
+  const services = recordsIn(present.services);
+  const variables = await planVariables(context, read, input.setVariables ?? {}, !kept?.images);
   if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
-  const { converted, ofData, old, placed } = yield* convertForNodes(context, input, services, others);
-  const kept = services.filter(({ name }) => converted.inactive.includes(name));
-  for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...kept]))
+  const { converted, ofData, old, placed } = yield* convertForNodes(
+    context,
+    input,
+    { clusterVariables: variables.values, isKept: !!kept },
+    services,
+    others,
+  );
+  const backup = yield* remarkSettings(input, { read, converted, variables, isRollback: !!kept?.images });
+  const ofDeployers = converted.usedVariables.filter((name) => !variables.ofOperators.includes(name));
+  const isStored = kept !== undefined || (ofDeployers.length > 0 && ofData?.mayGrant === true);
+  const idle = services.filter(({ name }) => converted.inactive.includes(name));
+  for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...idle]))
     yield { type: 'warning', message };
   const unlisted = services.filter(({ name }) => !converted.services.some((one) => one.name === name));
-  yield* warnOfUnreadLabels(context, stack, converted, [...others, ...(prune === true ? kept : unlisted)]);
+  yield* warnOfUnreadLabels(context, stack, converted, [...others, ...(prune === true ? idle : unlisted)]);
   const { secrets, services: protectedServices } = await protectValues(context, stack, converted);
   const { apps, contents, jobs, policies, writeShared } = await planDatabases(context, protectedServices);
   const versions = contents.length === 0 ? [] : await withSecrets(context, (port) => port.versionsOf(contents));
@@ -176,19 +213,29 @@ async function* planStack(context: StackContext, input: DeployInput): AsyncGener
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const pulls: PullInput = {
     stack,
-    manifests: records.map((record) => manifestOf(context, record, `stack ${stack}`)),
-    plan: (manifests) => planChanges(context, manifests, { supplied }),
+    manifests: records.map((record) => ({ ...manifestOf(context, record, `stack ${stack}`), isStored })),
+    plan: (manifests) => planChanges(context, manifests, { supplied, stack: { stack, ...(backup && { backup }) } }),
+    digestOf: ({ name, run }) => {
+      const pin = kept?.images?.get(name);
+      return pin === undefined ? undefined : pinnedDigestOf({ ...run, pinned_image: pin });
+    },
     policyOf: ({ name }) => (keepImages === true ? 'never' : converted.pullPolicies.get(name)),
     otherwise: 'To deploy with the images that the services have, add --keep-images',
   };
-  const changes = old ? await pulls.plan(pulls.manifests) : yield* planPulls(context, pulls);
+  const pulled = old ? await pulls.plan(pulls.manifests) : yield* planPulls(context, pulls);
+  const changes = kept?.images ? await Promise.all(pulled.map((change) => withoutHolds(context, change))) : pulled;
   refuseForeign(stack, changes);
+  if (isStored) await refuseBeyondStack(context, stack, changes, kept ? [] : ofDeployers);
   if (ofData) {
     await refuseSecondWriters(context, changes.filter(isService), ofData, others);
     await checkLeftData(context, changes.filter(isService), ofData);
   }
   const planned = changes.filter(isService).map(({ record }) => record as Service);
   return {
+    read,
+    variables,
+    converted,
+    isStored,
     changes,
     present,
     placed,
@@ -204,12 +251,13 @@ async function* planStack(context: StackContext, input: DeployInput): AsyncGener
  * @role viewer for stacks
  */
 export async function* diffStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
-  const { changes, left, takeover } = yield* planStack(context, input);
+  const plan = yield* planStack({ ...context, directories: withArchives(context.directories, input.bundle) }, input);
+  const { changes, left, takeover } = plan;
   const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
   if (Object.keys(input.bundle.built ?? {}).length > 0)
     warnings.push('The built images were not sent, so nodes may lack them in this preview');
   if (takeover) warnings.push('The containers were not stopped, and their node may lack their images in this preview');
-  return { ...(await previewChanges(context, changes, grantOptionsOf(input, left))), warnings };
+  return { ...(await previewChanges(context, changes, grantOptionsOf(input, plan))), warnings };
 }
 
 /**
@@ -217,34 +265,94 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
  * in which one has an `error`. Throws `invalid_record` after the findings if a key is refused, `invalid_argument` if a record belongs to
  * another stack or to none, `GrantNeeded`, and as `findExisting`, `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters`,
  * `checkLeftData` and `findOldProject`. For a bundle with built images, it throws as `sendBuiltImages`.
- * `takeOver` needs the role `operator` for the cluster; `waitTakeover` then shows its progress.
+ * `takeOver` needs the role `operator` for the cluster; `waitTakeover` then shows its progress. Throws `conflict` if another deployment of
+ * the stack has begun meanwhile, and as `refuseBeyondStack`.
  * @role deployer for stacks, changes
  */
 export async function* deployStack(
   context: StackContext | (StackContext & ImagesContext),
   input: DeployInput,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const { changes, left, placed, present, secrets, takeover, writeShared } = yield* planStack(context, input);
-  const options = grantOptionsOf(input, left);
-  const grants = await confirmedGrants(context, changes.map(grantSubject), options);
+  return yield* deployBundle(context, input);
+}
+
+/** Deploys as `deployStack` does, also a bundle that is made of kept content. */
+export async function* deployBundle(
+  given: StackContext | (StackContext & ImagesContext),
+  input: DeployInput,
+  kept?: Kept,
+): AsyncGenerator<StackEvent, Written[]> {
+  const context = { ...given, directories: withArchives(given.directories, input.bundle) };
+  const plan = yield* planStack(context, input, kept);
+  const { changes, converted, left, placed, read, takeover, variables } = plan;
+  const grants = await confirmedGrants(context, changes.map(grantSubject), grantOptionsOf(input, plan)).catch(async (thrown: unknown) => {
+    if (thrown instanceof GrantNeeded && thrown.mayGrant && plan.isStored) await stageVariables(context, plan.secrets, thrown.requests);
+    throw thrown;
+  });
   const { built = {} } = input.bundle;
+  // An operator who grants a rollback accepts the images and files of that deployment; with an edit, only the edit.
+  const isEdit = kept !== undefined && !kept.images;
   refuseUnseenImages(changes, grants, [
-    ...Object.values(built),
+    ...(isEdit ? [] : Object.values(built)),
     ...(takeover?.record.containers.flatMap(({ image }) => image ?? []) ?? []),
   ]);
+  const readOnly = placed.transfers.filter(({ path }) => converted.relative.some((one) => one.path === path && !one.isWritten));
+  for (const { archive, name } of isEdit ? readOnly : []) placed.unsent.set(archive.volume, name);
   refuseUnsent(input.stack, grants, placed);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const services = changes.filter(isService).map(({ record }) => record as Service);
-  const findImage = 'findImage' in context && input.origin?.type !== 'commit' ? context.findImage : undefined;
-  if (Object.keys(built).length > 0) yield* sendBuiltImages(context, { built, findImage, stack: input.stack }, services);
+  const findImage = 'findImage' in context && !kept && input.origin?.type !== 'commit' ? context.findImage : undefined;
+  const running = builtImagesOf(recordsIn(plan.present.services));
+  const toSend = Object.fromEntries(Object.entries(built).filter(([name, id]) => !kept || running.get(name) !== id));
+  if (Object.keys(toSend).length > 0) yield* sendBuiltImages(context, { built: toSend, findImage, stack: input.stack }, services);
+  const mounted = recordsIn(plan.present.services).flatMap(({ run }) => run?.volumes?.map(({ source }) => source) ?? []);
+  for (const { name } of placed.transfers.filter(({ archive }) => archive.bytes === 0 && !mounted.includes(archive.volume)))
+    yield { type: 'warning', message: `${name} was too large to keep. An instance waits if its node no longer has these files` };
   yield* sendDirectories(context, placed.transfers);
+  const files = { content: await contentOf(context, input, plan), variables, source: input.source, backup: converted.backup };
+  const claim = {
+    read,
+    origin: input.origin ?? { type: 'files' as const },
+    changes,
+    deleted: input.prune === true ? left.services : [],
+    files,
+  };
+  return yield* asDeployment(context, claim, () => writeStack(context, input, plan, grants));
+}
+
+async function contentOf(context: StackContext, { bundle, source }: DeployInput, plan: StackPlan): Promise<Content> {
+  const { converted, placed, read, variables } = plan;
+  const isOwn = ([name]: [string, string]): boolean => !Object.hasOwn(variables.values, name);
+  const archives = { ...bundle.archives, ...(await readArchives(context.directories, placed.transfers, largestPlainContent / 2)) };
+  const from = source ?? read.source;
+  return {
+    bundle: {
+      ...bundle,
+      variables: Object.fromEntries(Object.entries(bundle.variables).filter(isOwn)),
+      built: Object.fromEntries(builtImagesOf(converted.services)),
+      archives,
+    },
+    variables: Object.fromEntries(converted.usedVariables.map((name) => [name, variables.values[name] ?? ''])),
+    directories: Object.fromEntries([...placed.places].flatMap(([path, { content }]) => (content === undefined ? [] : [[path, content]]))),
+    ...(from && !Object.hasOwn(from, 'git') && { source: from }),
+  };
+}
+
+async function* writeStack(
+  context: StackContext,
+  input: DeployInput,
+  plan: StackPlan,
+  grants: readonly GrantChange[],
+): AsyncGenerator<StackEvent, Written[]> {
+  const { changes, left, present, secrets, takeover, writeShared } = plan;
+  const services = changes.filter(isService).map(({ record }) => record as Service);
   // Before the write: a secret that another deployment adds meanwhile is not unused.
   const others = (await secretNames(context, input.stack)).filter((name) => !secrets.some((one) => one.name === name));
   await writeShared();
   await putSecrets(context, input.stack, secrets);
   // First, because its record keeps the services from starting.
   if (takeover) await requestTakeover(context, takeover);
-  const written = yield* write(context, await withLastUpdate(context, changes, recordsIn(present.services)), options, grants);
+  const written = yield* write(context, changes, grantOptionsOf(input, plan), grants);
   if (takeover && !isComplete(written)) await requestReturn(context, input.stack, 'not all records of the stack were written');
   if (!isComplete(written)) return written;
   for (const { name, run } of services)
@@ -269,6 +377,8 @@ export async function* pullStack(
   context: SecretsContext,
   { services = [], stack, ...consent }: StackPart & Consent,
 ): AsyncGenerator<StackEvent, Written[]> {
+  const read = (await readStackRecord(context, stack)) ?? { stack };
+  refuseOthers(context, read, undefined);
   const selected = yield* selectServices(context, { stack, services });
   const present = recordsIn((yield* readStack(context, stack)).services);
   for (const { name } of selected.filter((one) => registryTagOf(one) === undefined && !isOfDatabase(one)))
@@ -290,29 +400,28 @@ export async function* pullStack(
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const awaited = new Set(present.flatMap(({ after = [] }) => after));
   const isRun = ({ record, verdict }: Change): boolean => verdict !== 'unchanged' && awaited.has((record as Service).name);
-  const written = yield* write(context, await withLastUpdate(context, changes, present), consent, grants, isRun);
+  const written = yield* asDeployment(context, { read, origin: { type: 'pull' }, changes }, () =>
+    write(context, changes, consent, grants, isRun),
+  );
   const idle = changes.filter((change) => isJob(change) && !isRun(change));
   // A wait would take a job without a run for a service.
   return written.filter(({ error, key }) => error !== undefined || !idle.some(({ manifest }) => manifest.key === key));
 }
 
-/** Notes in each service that gets another revision what `stack rollback` returns it to. */
-function withLastUpdate(context: OpContext, changes: readonly Change[], present: readonly Service[]): Promise<Change[]> {
-  const number = lastUpdateOf(present) + 1;
-  const noted = async (change: Change): Promise<Change> => {
-    const [before, after] = [change.base as Service | undefined, change.record as Service];
-    if (!isService(change) || isJob(change) || !before || !change.isValid || revisionOf(before) === revisionOf(after)) return change;
-    const previous = await currentRevision(context, before);
-    if (previous === undefined) return change;
-    const update = { last_update: { number, previous_revision: previous } };
-    const manifest = { ...change.manifest, record: { ...(change.manifest.record as Service), ...update } };
-    return { ...change, manifest, record: { ...after, ...update } };
-  };
-  return Promise.all(changes.map(noted));
+/** Returns the change of a rollback, which waits neither for `rollout resume` nor for `rollout promote`. */
+async function withoutHolds(context: OpContext, change: Change): Promise<Change> {
+  const service = change.record as Service;
+  if (!isService(change) || isJob(change) || change.verdict !== 'update') return change;
+  const { canary, paused } = updateSettingsOf(service);
+  const revisions = await readRecords(context, 'revision', [service.name]);
+  const { promoted } = canary > 0 ? withPromotion(service, requestedRevision(service, revisions) ?? '', revisions) : service;
+  const fields = { ...(promoted && { promoted }), ...(paused && { update: { ...service.update, paused: false } }) };
+  const manifest = { ...change.manifest, record: { ...(change.manifest.record as Service), ...fields } };
+  return { ...change, manifest, record: { ...service, ...fields }, notes: paused ? ['its paused rollout continues'] : change.notes };
 }
 
-function grantOptionsOf(input: DeployInput, left: Leftovers): GrantOptions {
-  return { ...input, deleted: input.prune === true ? left.services.map(({ name }) => name) : [] };
+function grantOptionsOf(input: DeployInput, { isStored, left }: StackPlan): GrantOptions {
+  return { ...input, isUndo: isStored, deleted: input.prune === true ? left.services.map(({ name }) => name) : [] };
 }
 
 const isService = ({ manifest }: Change): boolean => manifest.kind === 'service';

@@ -3,7 +3,10 @@
 // service with the directory.
 import PQueue from 'p-queue';
 import type { VolumeArchive } from '#api/agent-protocol.ts';
+import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { ownField } from '#model/core/json.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { type AgentsContext, withAgents } from '#ops/core/agents.ts';
 import type { GrantChange } from '#ops/write/grants.ts';
@@ -33,6 +36,59 @@ export interface LocalDirectories {
 /** The context of operations that deploy. */
 export interface StackContext extends AgentsContext, SecretsContext {
   directories: LocalDirectories;
+}
+
+/** Returns the directories of a bundle, and for all others those of `local`. */
+export function withArchives(local: LocalDirectories, { archives = {} }: ComposeBundle): LocalDirectories {
+  const bytesOf = (path: string) => (Object.hasOwn(archives, path) ? Buffer.from(archives[path] ?? '', 'base64') : undefined);
+  return {
+    measure: async (path) => {
+      const bytes = bytesOf(path);
+      return bytes ? { sha256: sha256Hex(bytes), bytes: bytes.length } : local.measure(path);
+    },
+    async *read(path) {
+      const bytes = bytesOf(path);
+      yield* bytes ? [bytes] : local.read(path);
+    },
+    isMissing: (path) => local.isMissing(path),
+    writers: async (path) => (Object.hasOwn(archives, path) ? [] : local.writers(path)),
+  };
+}
+
+/** Returns directories of which only the hashes were kept. They measure 0 bytes, so they keep their volumes, and are not sent. */
+export function keptDirectories(hashes: Readonly<Record<string, string>>): LocalDirectories {
+  const refuse = (path: string): never => {
+    throw new PhotonError('invalid_argument', `${path} has no volume, and its files were not kept; nothing was written`, {
+      next: 'Run stack deploy on the machine that has them',
+    });
+  };
+  return {
+    measure: async (path) => ({ sha256: (ownField(hashes, path) as string | undefined) ?? refuse(path), bytes: 0 }),
+    read: refuse,
+    isMissing: () => Promise.resolve(false),
+    writers: () => Promise.resolve([]),
+  };
+}
+
+/** Reads the smallest archives, up to `mostBytes` in all, in base64 by path. Leaves out those that have changed since they were measured. */
+export async function readArchives(
+  directories: LocalDirectories,
+  transfers: readonly Transfer[],
+  mostBytes: number,
+): Promise<Record<string, string>> {
+  const archives: Record<string, string> = {};
+  let left = mostBytes;
+  for (const { archive, path } of transfers.toSorted((a, b) => a.archive.bytes - b.archive.bytes)) {
+    if (archive.bytes === 0 || (left -= archive.bytes) < 0) continue;
+    const read = async (): Promise<Buffer> => {
+      let bytes = Buffer.alloc(0);
+      for await (const chunk of directories.read(path)) if ((bytes = Buffer.concat([bytes, chunk])).length > archive.bytes) break;
+      return bytes;
+    };
+    const bytes = await read().catch(() => undefined);
+    if (bytes && sha256Hex(bytes) === archive.sha256) archives[path] = bytes.toString('base64');
+  }
+  return archives;
 }
 
 /** A local directory, and the nodes that get it. */
@@ -153,7 +209,7 @@ function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<st
 
 /** Sends the archives to their nodes. A node that gets none causes a warning: only instances there wait for it. */
 export async function* sendDirectories(context: StackContext, transfers: readonly Transfer[]): AsyncGenerator<MessageEvent> {
-  for (const { archive, name, nodes, path } of transfers) {
+  for (const { archive, name, nodes, path } of transfers.filter((one) => one.archive.bytes > 0)) {
     const problems = await withAgents(context, async (agents) => {
       const found: string[] = [];
       const send = (node: string) => () =>

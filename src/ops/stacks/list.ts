@@ -15,14 +15,16 @@ export interface StackSummary {
   state: 'ready' | 'stopped' | 'waiting' | 'failed';
 }
 
-/** Returns all stacks that have a service. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
+/** Returns all stacks, also those without a service yet. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
 export async function listStacks(context: OpContext): Promise<StackSummary[]> {
   const stacks = await servicesByStack(context);
   const states = new Map((await readStates(context, [...stacks.values()].flat())).map((one) => [one.service, one]));
-  return [...stacks].map(([stack, services]) => {
-    const own = services.flatMap((found) => (found.ok && states.get(String(found.ids['name']))) || []);
-    return { stack, ready: own.filter(isDone).length, services: own.length, state: worstOf(own) };
-  });
+  return [...stacks]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([stack, services]) => {
+      const own = services.flatMap((found) => (found.ok && states.get(String(found.ids['name']))) || []);
+      return { stack, ready: own.filter(isDone).length, services: own.length, state: services.length === 0 ? 'waiting' : worstOf(own) };
+    });
 }
 
 /** Returns the state of the service that most needs attention. */

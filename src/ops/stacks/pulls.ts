@@ -20,6 +20,8 @@ export interface PullInput {
   /** Compares manifests with the store. */
   plan: (manifests: readonly Manifest[]) => Promise<Change[]>;
   policyOf: (service: Service) => PullPolicy | undefined;
+  /** Returns the digest that a service must run, whatever its tag names now. */
+  digestOf?: (service: Service) => string | undefined;
   /** The next step if a registry does not answer. */
   otherwise: string;
 }
@@ -30,10 +32,14 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
   const first = await plan(manifests);
   const all = await readFacts(context, first, input);
   const asked = all.flatMap((facts) => {
-    const image = tagToAsk(facts);
+    const image = input.digestOf?.(facts.desired) === undefined ? tagToAsk(facts) : undefined;
     return image === undefined ? [] : [{ service: facts.desired.name, image }];
   });
   const answers = await askRegistries(context, stack, asked);
+  for (const { desired } of all) {
+    const digest = input.digestOf?.(desired);
+    if (digest !== undefined) answers.set(desired.name, { digest });
+  }
   const pulls = new Map(all.map((facts) => [facts.desired.name, { ...facts, ...decidePull(facts, answers.get(facts.desired.name)) }]));
   for (const { desired, unchecked } of pulls.values()) {
     if (!unchecked) continue;
@@ -60,7 +66,7 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
   return changes;
 }
 
-async function readFacts(context: SecretsContext, changes: readonly Change[], { policyOf }: PullInput): Promise<PullFacts[]> {
+async function readFacts(context: SecretsContext, changes: readonly Change[], { digestOf, policyOf }: PullInput): Promise<PullFacts[]> {
   const records = new GrantRecords(context, changes.map(grantSubject));
   const facts: PullFacts[] = [];
   for (const { base, isValid, manifest, record } of changes) {
@@ -73,7 +79,7 @@ async function readFacts(context: SecretsContext, changes: readonly Change[], { 
       revisions: await records.valid('revision', desired.name),
       grant: (await records.valid('grant', desired.name))[0],
       needsGrant: workloadOfService(desired, await records.reserved()).access.length > 0,
-      policy: policyOf(desired),
+      policy: digestOf?.(desired) === undefined ? policyOf(desired) : 'always',
     });
   }
   return facts;

@@ -1,8 +1,9 @@
 // The records of stacks, as the store has them.
 import { PhotonError } from '#model/core/errors.ts';
+import type { Stack } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkExists, type Found, listKind } from '#ops/store/read.ts';
+import { checkExists, type Found, listKind, readRecords } from '#ops/store/read.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { recordIn, keyIdsOf } from '#plan/core/entries.ts';
 
@@ -16,11 +17,18 @@ function stackOf(found: Found<'service' | 'policy'>): string | undefined {
   return recordIn(found)?.stack;
 }
 
+/** Checks whether a stack exists even without services. The record of a deleted one may stay with its data. */
+function isExpected({ deployments, source }: Stack): boolean {
+  return source !== undefined || deployments === undefined;
+}
+
 /** Returns the services of each stack. Throws `invalid_argument` if the cluster does not exist. */
 export async function servicesByStack(context: OpContext): Promise<Map<string, Found<'service'>[]>> {
   const services = await listKind(context, 'service');
   if (services.length === 0) await checkExists(context);
-  const stacks = new Map<string, Found<'service'>[]>();
+  const stacks = new Map<string, Found<'service'>[]>(
+    (await readRecords(context, 'stack')).filter(isExpected).map(({ stack }) => [stack, []]),
+  );
   for (const one of services) {
     const stack = stackOf(one);
     if (stack !== undefined) stacks.set(stack, [...(stacks.get(stack) ?? []), one]);
@@ -47,7 +55,9 @@ export async function* readStack(context: OpContext, name: string): AsyncGenerat
 export async function* findStack(context: OpContext, name: string): AsyncGenerator<MessageEvent, StackRecords> {
   const found = yield* readStack(context, name);
   if (found.services.length + found.policies.length > 0) return found;
-  const near = nearest(name, (await servicesByStack(context)).keys());
+  const stacks = await servicesByStack(context);
+  if (stacks.has(name)) return found;
+  const near = nearest(name, stacks.keys());
   throw new PhotonError('not_found', `there is no stack ${name} in cluster ${context.clusterId}${near ? `; did you mean ${near}?` : ''}`, {
     next: 'To list all stacks: photoncloud-ctl stack list',
   });

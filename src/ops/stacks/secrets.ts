@@ -75,6 +75,13 @@ export async function secretNames(context: OpContext, stack: string): Promise<st
   return (await readRecords(context, 'secret', [stack])).map(({ name }) => name);
 }
 
+/** Checks whether deleted services of a stack leave data. `services`: those that the caller has just deleted. */
+export async function leavesData(context: OpContext, stack: string, services: readonly Found<'service'>[]): Promise<boolean> {
+  const servicesOf = async (kind: 'service' | 'volume') => (await listKind(context, kind)).map((one) => keyIdsOf(one)[0] ?? '');
+  const [existing, withVolume] = await Promise.all([servicesOf('service'), servicesOf('volume')]);
+  return keepsData(stack, { deleted: recordsIn(services), existing, withVolume });
+}
+
 /**
  * Deletes those of the secrets that a deployment made, and that no service, instance, kept revision or data needs. `services`: those that the
  * caller has just deleted. A failure is only a warning.
@@ -89,9 +96,7 @@ export async function* deleteUnused(
   const users = await findUsers(context, scope, own);
   const unused = own.filter((name) => !users.some((user) => user.name === name));
   if (unused.length === 0) return [];
-  const servicesOf = async (kind: 'service' | 'volume') => (await listKind(context, kind)).map((one) => keyIdsOf(one)[0] ?? '');
-  const [existing, withVolume] = await Promise.all([servicesOf('service'), servicesOf('volume')]);
-  if (keepsData(scope, { deleted: recordsIn(services), existing, withVolume })) {
+  if (await leavesData(context, scope, services)) {
     const message = 'The passwords of the compose file stay with the data of deleted services; secret show prints them. To delete them:';
     yield { type: 'note', message };
     for (const name of unused) yield { type: 'note', message: `  ${secretCommand('delete', { scope, name })}` };

@@ -36,7 +36,8 @@ export async function readValid<K extends Kind>(context: OpContext, kind: K, ids
   return validOf(await readExisting(context, kind, ids), kind, ids);
 }
 
-function validOf<K extends Kind>(found: Found<K>, kind: K, ids: readonly string[]): Entry<RecordByKind[K]> {
+/** Returns the entry of a record, or throws `invalid_record`. */
+export function validOf<K extends Kind>(found: Found<K>, kind: K, ids: readonly string[]): Entry<RecordByKind[K]> {
   if (found.ok) return found.entry;
   const [problem] = found.invalid.problems;
   throw new PhotonError('invalid_record', `is invalid: ${problem?.path ?? '$'} ${problem?.message ?? ''}`, {

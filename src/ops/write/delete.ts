@@ -74,6 +74,12 @@ async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[]
       next: 'To delete it anyway, use --force',
     });
   }
+  if (kind === 'stack') {
+    throw new PhotonError('unsupported', 'this record has the history and the variables of the stack, but not its services', {
+      where: nameOf(kind, ids),
+      next: `To delete the stack: photoncloud-ctl stack delete ${ids[0]}`,
+    });
+  }
   if (kind === 'grant') {
     throw new PhotonError('unsupported', 'without this record, the instances that use it stop', {
       where: nameOf(kind, ids),

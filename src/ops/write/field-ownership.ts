@@ -222,11 +222,11 @@ function takeDrain(desired: Fields, current: Fields | undefined, notes: string[]
   notes.push('$.state: draining becomes $.intent: draining, because $.state belongs to the controller');
 }
 
-/** Keeps the values that `rollout pause`, `rollout restart`, `rollout undo`, `rollout promote` and `stack deploy` wrote, unless the document sets them. */
+/** Keeps the values that `rollout pause`, `rollout restart`, `rollout undo` and `rollout promote` wrote, unless the document sets them. */
 function keepRollout(desired: Fields, current: Fields): void {
   // Jobs have none of these fields.
   if (desired['kind'] === 'job') return;
-  for (const name of ['restart', 'last_update', 'returned_to', 'promoted'])
+  for (const name of ['restart', 'returned_to', 'promoted'])
     if (desired[name] === undefined && current[name] !== undefined) desired[name] = current[name];
   const update = desired['update'] as Fields | undefined;
   const paused = (current['update'] as Fields | undefined)?.['paused'];

@@ -194,7 +194,7 @@ function parsePiece(file: string, piece: Piece, options: ReadOptions, problems: 
   if (!ids) return refuse([], title, 'the record does not contain its id; add the id to the command line');
   const keyIds = Object.fromEntries(idFields(kind).map((field, at) => [field, ids[at] ?? '']));
   const given = record as unknown as AnyRecord;
-  const schedule = kind === 'service' || kind === 'cluster' ? scheduleProblems(given) : [];
+  const schedule = kind === 'service' || kind === 'cluster' || kind === 'stack' ? scheduleProblems(given) : [];
   for (const problem of schedule) refuse(segmentsOf(problem.path), name, describeProblem(problem));
   if (schedule.length > 0) return undefined;
   const disagreements = idProblems(options.clusterId, kind, keyIds, given);

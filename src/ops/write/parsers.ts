@@ -8,6 +8,8 @@ export const parsers = {
   documents: async () => (await import('./manifest.ts')).parseDocuments,
   manifests: async () => (await import('./manifest.ts')).parseManifests,
   compose: async () => (await import('#compose/bundle.ts')).convertPacked,
+  comparison: async () => (await import('#compose/compare.ts')).compareBundles,
+  export: async () => (await import('#compose/export.ts')).exportBundle,
   repository: async () => (await import('#compose/repository.ts')).packRepository,
 };
 

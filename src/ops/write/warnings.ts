@@ -12,7 +12,7 @@ import { timingsOf } from '#model/nodes/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { ClusterMeta, MTLSPolicy, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { ClusterMeta, MTLSPolicy, Service, ServiceInstance, ServiceStatus, Stack } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { adviceOn, nextStep } from '#model/explain/advice.ts';
 import { enableDriver } from '#model/nodes/reasons.ts';
@@ -45,7 +45,7 @@ function mayBeHidden({ stacks }: OpContext, known: { has(name: string): boolean 
 }
 
 /** Adds notes to the changes; throws `invalid_record` for a cycle, and for an upstream without ports. */
-export async function addWarnings(context: OpContext, changes: readonly Change[]): Promise<void> {
+export async function addWarnings(context: OpContext, changes: readonly Change[], stack?: Stack): Promise<void> {
   const changed = (kind: string): Change[] => changes.filter(({ manifest, verdict }) => manifest.kind === kind && verdict !== 'unchanged');
   const services = changed('service');
   await checkDependencies(
@@ -59,7 +59,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
   await remarkShared(context, changes, services);
   await remarkRoutes(context, changes, services);
   await remarkModules(context, services);
-  await remarkBackups(context, services);
+  await remarkBackups(context, services, stack);
   for (const change of changed('cluster')) {
     await checkProxyProtocol(context, change);
     const warning = dashboardWarningOf(change.base as ClusterMeta | undefined, change.record as ClusterMeta);
@@ -258,13 +258,16 @@ async function remarkModules(context: OpContext, services: readonly Change[]): P
   }
 }
 
-/** Adds a note to each service whose backups begin to copy changing files. */
-async function remarkBackups(context: OpContext, services: readonly Change[]): Promise<void> {
+/** Adds a note to each service whose backups begin to copy changing files. `stack`: a record that the caller writes too. */
+async function remarkBackups(context: OpContext, services: readonly Change[], stack: Stack | undefined): Promise<void> {
   if (services.every((change) => dataVolumes(serviceOf(change).run).length === 0)) return;
-  const tables = settingsTablesOf([...(await listKind(context, 'cluster')), ...(await listKind(context, 'backup-target'))]);
+  const tables = settingsTablesOf(
+    (await Promise.all((['cluster', 'stack', 'backup-target'] as const).map((kind) => listKind(context, kind)))).flat(),
+  );
+  const after = stack ? { ...tables, stacks: new Map([[stack.stack, { record: stack }]]) } : tables;
   for (const { base, notes, record } of services) {
     const service = record as Service;
-    if (!copiesChangingFiles(service, tables) || (base && copiesChangingFiles(base as Service, tables))) continue;
+    if (!copiesChangingFiles(service, after) || (base && copiesChangingFiles(base as Service, tables))) continue;
     const exception = service.backup?.dump ? '' : 'PostgreSQL, MariaDB, MySQL and SQLite get their own tools. For other data, ';
     notes.push(`$.backup: ${exception}${changingFilesAdvice}`);
   }

@@ -4,7 +4,7 @@
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import type { Service, ServiceInstance, Stack } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { SecretVersionId } from '#model/secrets/secrets.ts';
@@ -35,12 +35,12 @@ const readsAtOnce = 32;
 /**
  * Compares each manifest with the store without writing. Throws `conflict` if an operator has changed the record since the document's
  * mod_revision. Unless `whole`, services get the versions of their secrets, and it throws as `pinVersions`. `supplied`: the versions that
- * the caller stores before it writes the changes.
+ * the caller stores before it writes the changes, and `stack` the record of their stack by then.
  */
 export async function planChanges(
   context: OpContext,
   given: readonly Manifest[],
-  { supplied = [], whole = false }: { whole?: boolean; supplied?: readonly SecretVersionId[] } = {},
+  { stack, supplied = [], whole = false }: { whole?: boolean; supplied?: readonly SecretVersionId[]; stack?: Stack } = {},
 ): Promise<Change[]> {
   checkCount(context, given.length);
   const services = whole ? [] : given.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
@@ -57,7 +57,7 @@ export async function planChanges(
   if (!whole) {
     for (const { manifest, notes } of changes)
       if (manifest.kind === 'service') notes.push(...outdatedVersions(manifest.record as Service, versionsOf));
-    await addWarnings(context, changes);
+    await addWarnings(context, changes, stack);
     await noteStalledRollouts(context, changes);
   }
   return changes;

@@ -57,7 +57,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.point_in_time backup.stop backup.include backup.exclude
       backup.keep.last backup.keep.hourly backup.keep.daily backup.keep.weekly backup.keep.monthly
       update.follow.schedule update.follow.time_zone returned_to.revision returned_to.after_number
-      update.canary promoted.revision promoted.after_number stopped last_update.number last_update.previous_revision`,
+      update.canary promoted.revision promoted.after_number stopped`,
   },
   'job-run': {
     // The controller checks the grant before each task: `src/plan/apps/services/grants.test.ts`.

@@ -4,10 +4,11 @@ import type { PruneResult } from '#model/backups/backups.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Backup, BackupRequest, BackupTarget, Service, VolumeOrder } from '#model/core/generated.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
-import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { volumeRows } from '#plan/explain/usage/volume-rows.ts';
 import { isSameApp } from './dumps.ts';
@@ -669,6 +670,23 @@ test('keep retains the newest backup of each period, and the last verified one',
     snapshots.filter((one) => !beforeUpdate.includes(one)).map(({ id }) => id),
     ['12-15T00', '12-06T00'],
   );
+});
+
+test('the settings of a stack hold between those of the cluster and a service, and no backup starts while they are unknown', () => {
+  const cluster = new Cluster();
+  cluster.put('stack', { stack: 'shop', backup: { schedule: '@weekly', keep: { last: 9 } } });
+  const { keep, schedule } = backupSettingsOf({ stack: 'shop', backup: { schedule: '60' } }, cluster.tables);
+  assert.deepEqual([keep, schedule?.cron], [{ last: 9 }, '60']);
+  cluster.putText(keyOf(clusterId, 'stack', 'shop'), '{');
+  cluster.put('service', serviceOf('shop-db', { stack: 'shop', run: { ...run, volumes: [{ source: 'shop_data', target: '/data' }] } }));
+  cluster.run();
+  assert.equal(cluster.tables.backups.has('shop-db'), false);
+  cluster.put('stack', { stack: 'shop', backup: { exclude: ['data'] } });
+  cluster.run();
+  assert.equal(cluster.tables.backups.has('shop-db'), false);
+  cluster.put('stack', { stack: 'shop' });
+  cluster.run();
+  assert.equal(cluster.tables.backups.has('shop-db'), true);
 });
 
 test("a field of a service replaces the cluster's, and the oldest target is the default", () => {

@@ -18,8 +18,17 @@ import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from 
 import { planPrunes } from './prune.ts';
 import { repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
-import { backupSettingsOf, whyReadOnly } from './settings.ts';
-import { type Approach, approachOf, assignmentOf, type Obstacle, sourcesOf, type Subject, whyNotLoaded } from './slot-data.ts';
+import { backupSettingsOf, ownSettingsOf, whyReadOnly } from './settings.ts';
+import {
+  type Approach,
+  approachOf,
+  assignmentOf,
+  hasInvalidStack,
+  type Obstacle,
+  sourcesOf,
+  type Subject,
+  whyNotLoaded,
+} from './slot-data.ts';
 
 type Task = BackupRequest['task'];
 
@@ -47,7 +56,8 @@ export function planBackups(context: PlanContext): void {
     )
       planRecord(context, entry.key, entry, withoutPlans(record));
   }
-  for (const [key, subject] of subjects) if (isKnown && !tables.invalid.has(key)) planSlot(context, key, subject, busy);
+  for (const [key, subject] of subjects)
+    if (isKnown && !tables.invalid.has(key) && !hasInvalidStack(context, subject.service)) planSlot(context, key, subject, busy);
   const archives = entriesOf(tables.archives).flatMap(({ record }) => verifiedSlotOf(record) ?? []);
   endRequests(context, [...[...subjects.values()].map(({ volume }) => volume), ...archives]);
   planPrunes(context, entriesOf(tables.backups).sort(byKey));
@@ -61,7 +71,7 @@ function slotsToBackUp(context: PlanContext): Map<string, Subject> {
   const names = [...tables.volumes.keys()].filter(
     (name) =>
       tables.backupTargets.size > 0 ||
-      (tables.services.get(name)?.record.backup ?? tables.meta?.record.backup) ||
+      (ownSettingsOf(tables.services.get(name)?.record ?? {}, tables) ?? tables.meta?.record.backup) ||
       tables.backups.has(name) ||
       tables.backupRequests.has(name),
   );

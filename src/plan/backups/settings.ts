@@ -1,8 +1,8 @@
 // The effective backup settings of a service, and the time limit of its hooks. Pure.
-// Guarantees: each field of the service replaces that of the cluster. Those of a stack are in the records of its services.
+// Guarantees: each field of the service replaces that of its stack, and that replaces the field of the cluster.
 import { dataVolumes, isMachineFile, slotSuffix } from '#model/volumes/mounts.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
-import type { BackupSettings, BackupTarget, ClusterMeta, Service } from '#model/core/generated.ts';
+import type { BackupSettings, BackupTarget, ClusterMeta, Service, Stack } from '#model/core/generated.ts';
 import type { Schedule } from '#plan/core/cluster/snapshot.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
@@ -11,6 +11,7 @@ import { isRemote } from './repository.ts';
 /** What the settings depend on, besides the service. */
 export interface SettingsTables {
   meta: { record: ClusterMeta } | undefined;
+  stacks: ReadonlyMap<string, { record: Stack }>;
   backupTargets: ReadonlyMap<string, { record: BackupTarget }>;
 }
 
@@ -31,8 +32,17 @@ export interface EffectiveBackup {
   archives: boolean;
 }
 
-export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: SettingsTables): EffectiveBackup {
-  const ofCluster = tables.meta?.record.backup;
+/** Returns the settings of a service over those of its stack; undefined if neither has any. */
+export function ownSettingsOf(
+  { backup, stack = '' }: Pick<Service, 'backup' | 'stack'>,
+  { stacks }: Pick<SettingsTables, 'stacks'>,
+): Service['backup'] {
+  const ofStack = stacks.get(stack)?.record.backup;
+  return ofStack ? { ...ofStack, ...backup } : backup;
+}
+
+export function backupSettingsOf(service: Pick<Service, 'backup' | 'stack'>, tables: SettingsTables): EffectiveBackup {
+  const [ofCluster, own] = [tables.meta?.record.backup, ownSettingsOf(service, tables)];
   const {
     enabled = true,
     dump = [],
@@ -46,7 +56,7 @@ export function backupSettingsOf(service: Pick<Service, 'backup'>, tables: Setti
   } = {
     ...ofCluster,
     // A service that asks for backups gets them, unless it says otherwise itself.
-    ...(service.backup && { enabled: true, ...service.backup }),
+    ...(own && { enabled: true, ...own }),
   };
   const targets = [...tables.backupTargets.values()].map(({ record }) => record);
   // A directory is lost with its machine.
@@ -69,6 +79,7 @@ export function settingsTablesOf(all: readonly ParsedEntry[]): SettingsTables {
   const [meta] = validRecordsOf(all, 'cluster');
   return {
     meta: meta && { record: meta },
+    stacks: new Map(validRecordsOf(all, 'stack').map((record) => [record.stack, { record }])),
     backupTargets: new Map(validRecordsOf(all, 'backup-target').map((record) => [record.name, { record }])),
   };
 }
@@ -80,9 +91,10 @@ export function settingsTablesOf(all: readonly ParsedEntry[]): SettingsTables {
  */
 export function coverageOf(
   source: string,
-  { backup, run, stack }: Pick<Service, 'backup' | 'run' | 'stack'>,
-  { meta }: Pick<SettingsTables, 'meta'>,
+  service: Pick<Service, 'backup' | 'run' | 'stack'>,
+  tables: Pick<SettingsTables, 'meta' | 'stacks'>,
 ): 'included' | 'excluded' | 'undecided' {
+  const [{ run, stack }, { meta }, backup] = [service, tables, ownSettingsOf(service, tables)];
   const name = source.replace(slotSuffix, '');
   const { origin } = dataVolumes(run).find((one) => one.source === name) ?? {};
   const isFullName = (entry: string): boolean => entry === source || entry === name;

@@ -141,3 +141,8 @@ function withoutInstance(context: PlanContext, { service, settings, volume }: Su
   });
   return { app, content: 'files', stops: settings.stops };
 }
+
+/** Checks whether the settings of a service are unknown. Those of the cluster may keep fewer backups. */
+export function hasInvalidStack(context: PlanContext, { stack }: Service): boolean {
+  return stack !== undefined && context.snapshot.tables.invalid.has(context.key('stack', stack));
+}

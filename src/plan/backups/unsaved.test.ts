@@ -29,6 +29,7 @@ function tablesOf(backup: BackupSettings = {}): SettingsTables {
   const record: ClusterMeta = { cluster_id: 'test', environment: 'prod', created_at: at, backup };
   return {
     meta: { record },
+    stacks: new Map(),
     backupTargets: new Map([['far', { record: { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: at } }]]),
   };
 }

@@ -71,7 +71,7 @@ export function whyNotEmpty(
   if (source.startsWith('/') || service.run?.volumes?.some((one) => one.external && one.source === source)) return 'belongs to the machine';
   if (records.some((record) => copiesOf(record).get(source)?.endsWith(databaseSuffix)))
     return 'has held a database, or a file such as *.db';
-  const lists = loss === 'total' ? [tables] : [tables, { meta: undefined }];
+  const lists = loss === 'total' ? [tables] : [tables, { ...tables, meta: undefined }];
   return lists.every((one) => coverageOf(source, service, one) === 'excluded') ? undefined : `is not in backup.exclude of ${service.name}`;
 }
 

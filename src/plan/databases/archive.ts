@@ -25,7 +25,15 @@ import { openRequests, type RequestResult, resultWrites } from '#plan/backups/re
 import { minRetentionDaysOf } from '#plan/backups/retention.ts';
 import { pauseAfterMs } from '#plan/backups/schedule.ts';
 import { backupSettingsOf, coverageOf, whyReadOnly } from '#plan/backups/settings.ts';
-import { type Approach, approachOf, assignmentOf, type Obstacle, type Subject, whyNotLoaded } from '#plan/backups/slot-data.ts';
+import {
+  type Approach,
+  approachOf,
+  assignmentOf,
+  hasInvalidStack,
+  type Obstacle,
+  type Subject,
+  whyNotLoaded,
+} from '#plan/backups/slot-data.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
@@ -102,7 +110,7 @@ export function planArchives(context: PlanContext): void {
       const [id, slot] = [volume.slot, server && archivedSlotOf(tables, server, volume)];
       if (!slot || (whyNoArchive(slot.server, tables) !== undefined && !tables.archives.get(name)?.has(id))) continue;
       owners.add(ownerOf(slot.volume));
-      if (!tables.invalid.has(context.key('archive', name, id))) planSlot(context, slot, orders);
+      if (!tables.invalid.has(context.key('archive', name, id)) && !hasInvalidStack(context, slot.service)) planSlot(context, slot, orders);
     }
   }
   for (const { key, modRevision, record } of entriesOf(tables.archives).sort((a, b) => (a.key < b.key ? -1 : 1))) {

@@ -1,7 +1,7 @@
 // Decides which secrets a record uses, and which records need a secret. Pure.
 // Guarantees: an invalid record needs every version of each secret that it may name.
 import type { Assignment, IngressTable, Service } from '#model/core/generated.ts';
-import { type SecretId, secretScopeOf } from '#model/secrets/secrets.ts';
+import { deploymentsSecret, type SecretId, secretScopeOf, variablesSecret } from '#model/secrets/secrets.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { parseKey } from '#model/core/keys.ts';
@@ -33,12 +33,13 @@ export function publishedSecretsOf(hosts: NonNullable<IngressTable['https']>['ho
 type PublishedRoute = { host: string; stack?: string | undefined; basic_auth?: string | undefined };
 
 /** The kinds that `usersIn` reads, in the order that it needs. A revision counts because a rollback can restore it. */
-export const userKinds = ['service', 'assignment', 'revision', 'ingress'] as const;
+export const userKinds = ['service', 'assignment', 'revision', 'ingress', 'stack'] as const;
 
 export interface SecretUser {
   /** Of the secret. */
   name: string;
   kind: (typeof userKinds)[number];
+  /** For the record of a stack, the stack. */
   service: string;
   /** Absent for a route, which follows the current version. */
   version?: string | undefined;
@@ -62,6 +63,8 @@ export function usersIn(
   const users = stored.flatMap((kv): SecretUser[] => {
     const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
     const [kind, service = ''] = [userKinds.find((one) => one === found), ids?.['service'] ?? ids?.['name']];
+    if (kind === 'stack')
+      return ids?.['stack'] === scope ? usersInStack(clusterId, kv, scope).filter(({ name }) => names.includes(name)) : [];
     if (!kind || (kind !== 'service' && !scopes.has(service))) return [];
     const beside = (kind === 'assignment' && specsAt.get(placeOf(ids))) || [];
     const isNamed = (name: string): boolean => [kv, ...beside].some(({ value }) => value.includes(`"${name}"`));
@@ -95,10 +98,26 @@ export function usersIn(
   return [...users, ...published];
 }
 
+/** Returns the versions that the record of a stack names. */
+function usersInStack(clusterId: string, kv: Parameters<typeof parseEntry>[1], stack: string): SecretUser[] {
+  const record = parseRecord(clusterId, 'stack', kv);
+  const [ofVariables, ofDeployments] = [variablesSecret, deploymentsSecret].map(
+    (of) => ({ name: of(stack).name, kind: 'stack', service: stack }) as const,
+  ) as [SecretUser, SecretUser];
+  if (!record) return [ofVariables, ofDeployments].map((user) => ({ ...user, invalid: kv.key }));
+  const users = [
+    { ...ofVariables, version: record.variables?.version },
+    ...(record.deployments ?? []).map(({ version }) => ({ ...ofDeployments, version })),
+  ];
+  return users.filter(({ version }) => version !== undefined);
+}
+
 /** Lists the consumers of a secret for a message. */
 export function describeUsers(users: readonly SecretUser[]): string {
-  const textOf = ({ invalid, kind, service }: SecretUser): string =>
-    invalid ? `the invalid record ${invalid}` : `${kind === 'ingress' ? 'the published routes of ' : ''}service/${service}`;
+  const textOf = ({ invalid, kind, service }: SecretUser): string => {
+    if (invalid) return `the invalid record ${invalid}`;
+    return kind === 'stack' ? `stack/${service}` : `${kind === 'ingress' ? 'the published routes of ' : ''}service/${service}`;
+  };
   return [...new Set(users.map(textOf))].join(', ');
 }
 

@@ -46,6 +46,14 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual([await ops.listServices(context, { stack: 'other' }), await ops.listServices(context, { service: 'shop' })], [[], []]);
   assert.equal((await collect(ops.stackStatus(context, { stack }))).result[0]?.image, 'db:1');
   assert.deepEqual((await collect(ops.stackVariables(context, { stack }))).result, [{ service: 'shop-db', variables: {} }]);
+  const { file, number, text = '' } = await ops.readStackFile(context, { stack });
+  await collect(ops.editStack(context, { stack, basedOn: number, file, text: text.replace('db:$', 'other:$') }));
+  await collect(ops.setStackVariables(context, { stack, setVariables: { TAG: '2' } }));
+  assert.deepEqual(await ops.readStackVariables(context, { stack }), { TAG: '2' });
+  assert.equal((await ops.compareDeployments(context, { stack, from: 1 })).changes[0]?.name, file);
+  assert.equal((await ops.exportStack(context, { stack })).files.length, 2);
+  assert.equal((await collect(ops.rollbackStack(context, { stack, to: 1 }))).result[0]?.action, 'updated');
+  assert.equal((await ops.stackHistory(context, { stack })).length, 4);
   assert.equal((await collect(ops.deleteStack(context, { stack, force: true }))).result[0]?.action, 'deleted');
   assert.deepEqual(await ops.listStacks(context), []);
 

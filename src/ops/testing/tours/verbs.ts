@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { revisionOf } from '#model/apps/revision.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
@@ -9,16 +8,12 @@ import type { Tour } from '#ops/testing/tour.ts';
 export const tour: Tour = async (ops, context) => {
   const [stack, name] = ['shop', 'shop-db'];
   const spec = { ports: {}, protocol: 'tcp', run: { image: 'db:1' } } as const;
-  const revision = revisionOf(spec) ?? '';
-  await putAs(context, keyOf('demo', 'revision', name, revision), { service: name, revision, created_at: '2026-12-01T00:00:00Z', spec });
-  const updated = { run: { image: 'db:2' }, last_update: { number: 1, previous_revision: revision } };
-  await putAs(context, keyOf('demo', 'service', name), { name, stack, ...spec, ...updated });
+  await putAs(context, keyOf('demo', 'service', name), { name, stack, ...spec });
   assert.equal(await ops.completeName(context, { name: 'db' }), name);
   assert.equal((await collect(ops.selectServices(context, { stack, services: ['db'] }))).result[0]?.name, name);
   assert.equal((await ops.scaleServices(context, { replicas: { [name]: 2 } }))[0]?.changed, true);
   for (const operation of [ops.stopStack, ops.startStack, ops.restartStack])
     assert.equal((await collect(operation(context, { stack }))).result[0]?.changed, true);
-  assert.equal((await collect(ops.rollbackStack(context, { stack }))).result[0]?.target.revision, revision);
   const openSecrets = memorySecrets(context, () => ({ digest: `db@sha256:${'1'.repeat(64)}` }));
   assert.equal((await collect(ops.pullStack({ ...context, openSecrets }, { stack }))).result[0]?.action, 'updated');
   const interrupted = { ...context, openAgents: new MemoryAgents().openAgents, signal: AbortSignal.abort() };

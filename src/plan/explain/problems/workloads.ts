@@ -210,7 +210,7 @@ const mostNamed = 5;
 
 /** Finds data without backups. A missing target is one problem of the cluster. */
 export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[] {
-  if (all.some((one) => !one.ok && ['cluster', 'backup-target'].includes(one.invalid.kind))) return [];
+  if (all.some((one) => !one.ok && ['cluster', 'stack', 'backup-target'].includes(one.invalid.kind))) return [];
   const services = byId(all, 'service');
   const found = [...unsavedData(validRecordsOf(all, 'service'), validRecordsOf(all, 'volume'), settingsTablesOf(all))];
   const { ofCluster = [], own = [] } = Object.groupBy(found, ([, [first]]) =>

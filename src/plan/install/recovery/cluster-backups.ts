@@ -37,7 +37,7 @@ const digestOf = ({ caIds, certificates, content, keyIds, nodeIds, recipient }: 
 /** Returns texts that change with the records from which a restore starts the services and finds their data, but not with their status. */
 export function restoredContent(tables: ClusterTables): string[] {
   const { backups, backupTargets, grants, meta, nodes, peers, policies, quotas, ranges, revisions, secrets, services, volumes } = tables;
-  const whole = [backupTargets, grants, policies, quotas, secrets, services, ...revisions.values(), ...volumes.values()];
+  const whole = [backupTargets, grants, policies, quotas, secrets, services, tables.stacks, ...revisions.values(), ...volumes.values()];
   const saved = [...backups.values()].flatMap((row) => [...row.values()]);
   return [
     String(meta?.modRevision),

@@ -1,0 +1,52 @@
+// Shows a deployment of a stack: its plan, the question for a grant, and the wait for its services.
+import { exitCodes } from '#model/core/errors.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
+import type { DeployInput } from '#ops/stacks/deploy.ts';
+import type { StackEvent } from '#ops/stacks/events.ts';
+import type { Written } from '#ops/store/written.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import type { Context } from '#cli/core/context.ts';
+import type { Ports } from '#cli/core/operations.ts';
+import { showWaitWithOutput } from '#cli/logs/last-output.ts';
+import { type ConsentFlags, withConsent } from '#cli/output/host-access.ts';
+import { follow, printResult, progressContext } from '#cli/output/result.ts';
+import { followCompose, printPublished, printStackEvent } from '#cli/output/stack.ts';
+import { exitCodeOf, finishDryRun, printPreview } from '#cli/output/written.ts';
+
+/** Prints what a deployment would change, and returns the exit code. */
+export async function preview(context: Context, input: DeployInput, ports: Ports): Promise<number> {
+  const { terminal } = progressContext(context);
+  const result = await followCompose(terminal, context.ops.diffStack(input, ports));
+  if (!result) return exitCodes.invalid;
+  printPreview(context, result);
+  for (const message of result.warnings) printStackEvent(terminal, { type: 'warning', message });
+  return finishDryRun(result);
+}
+
+/** Runs an operation that deploys, and with `timeoutMs` waits for its services. Returns the exit code. */
+export async function deploy(
+  context: Context,
+  stack: string,
+  run: (consent: Consent) => AsyncGenerator<StackEvent, Written[]>,
+  { isTakeover, timeoutMs, ...flags }: ConsentFlags & { isTakeover?: boolean; timeoutMs: number | undefined },
+): Promise<number> {
+  const shown = progressContext(context);
+  const deployed = await withConsent(context, flags, (consent) =>
+    followCompose(shown.terminal, run(consent), consent.confirmed !== undefined),
+  );
+  if (!deployed) return exitCodes.invalid;
+  printResult(context, deployed, () => undefined);
+  const code = exitCodeOf(deployed);
+  if (code !== exitCodes.done || timeoutMs === undefined || deployed.length === 0) return code;
+  if (isTakeover) {
+    const taken = await showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'running' }), forEverMs);
+    if (taken === exitCodes.interrupted) context.terminal.err('to see its progress: photoncloud-ctl get takeovers\n');
+    if (taken !== exitCodes.done) return taken;
+  }
+  const ended = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
+  if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
+  // The stack may have been deleted meanwhile, and the wait has already explained the failure.
+  const states = await follow(context.ops.stackStatus({ stack }), () => undefined).catch(() => []);
+  printPublished(shown.terminal, states);
+  return ended;
+}

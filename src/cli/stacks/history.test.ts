@@ -1,0 +1,336 @@
+// The history of a stack, and its changes without its files, with a real vault in a simulated store.
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Stack } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { deploymentsSecret } from '#model/secrets/secrets.ts';
+import { editStack, readStackFile } from '#ops/stacks/redeploy.ts';
+import { changeStackRecord, type Content, encodeContent, readContent } from '#ops/stacks/record.ts';
+import { secretNames } from '#ops/stacks/secrets.ts';
+import { readRecord } from '#ops/store/read.ts';
+import { collect, putAs } from '#ops/testing/context.ts';
+import { vaultOf } from '#ops/testing/secrets.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
+import { Owners } from '#plan/access/owners.ts';
+import type { TestContext } from '#cli/testing/context.ts';
+import { answering, deployerOf, expect, run } from '#cli/testing/people.ts';
+import { stackProject } from '#cli/testing/stack-project.ts';
+
+const web = (keys = '', tag: number | string = 1, rest = '') => ({
+  'compose.yaml': `services:\n  web:\n    image: localhost/web:${tag}\n    ${keys}\n${rest}`,
+});
+const withPassword = 'environment: { PASSWORD: "${PASSWORD:?}" }';
+const editor = (script: string) => ({ env: { EDITOR: `sed -i '${script}'` } });
+const numbersOf = (record: Stack | undefined) => record?.deployments?.map(({ number }) => number);
+
+test('the history has who, when and from where, keeps 20 deployments with their files, and no deployment that changes nothing', async (t) => {
+  const { context, deploy, record, root, service, stack } = await stackProject(t);
+  for (let tag = 1; tag <= 23; tag++) await deploy({ ...web('', tag), '.env': `UNUSED=hunter${tag}` });
+  const { revision } = await context.store.list('');
+  await deploy({});
+  assert.equal((await context.store.list('')).revision, revision);
+  assert.doesNotMatch(JSON.stringify(await context.store.list('')), /hunter|services:/);
+  await expect(stack(['history']), 0, new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +written +\\S+:${root}/shop +web\n22 `));
+  assert.deepEqual([numbersOf(await record())?.length, numbersOf(await record())?.at(-1)], [20, 4]);
+  assert.ok(((await readRecord(context, 'secret', ['shop', 'stack:deployments']))?.versions.length ?? 0) <= 21);
+  rmSync(join(root, 'shop'), { recursive: true });
+  await expect(stack(['rollback', '--to', '3']), 1, /has no deployment 3/);
+  await expect(stack(['rollback', '--to', '4']), 0, /rolls back to deployment 4\n/);
+  assert.equal((await service()).run?.image, 'localhost/web:4');
+  await expect(stack(['history']), 0, /\n24 .* rollback to 4 +web\n/);
+});
+
+test('a variable of the cluster is deployed at once, survives the next deployment, which says so, and goes with unset-env', async (t) => {
+  const { context, deploy, stack } = await stackProject(t);
+  await deploy({ ...web(withPassword), '.env': 'PASSWORD=local' });
+  await expect(stack(['set-env', 'PASSWORD'], { input: "swordfish's $1\n" }), 0, /variable PASSWORD changed/);
+  assert.match(await deploy(web(withPassword, 2)), /Uses variables that are set in the cluster, .*: PASSWORD\n/);
+  await expect(stack(['env']), 0, /^PASSWORD=swordfish's \$1$/m);
+  assert.doesNotMatch(JSON.stringify(await context.store.list('')), /swordfish/);
+  await expect(stack(['set-env', 'DEBUG'], { input: '1' }), 0, /DEBUG is stored, but no compose file uses it/);
+  await expect(run(context, ['get', 'stacks']), 0, /shop +3 +DEBUG,PASSWORD/);
+  await expect(stack(['unset-env', 'PASSWORD']), 0, /Removes PASSWORD/);
+  await expect(stack(['env']), 0, /^PASSWORD=local$/m);
+  await expect(stack(['unset-env', 'PASSWORD']), 1, /not set in the cluster/);
+});
+
+test('set-env refuses an empty value and one among the arguments, which it does not repeat', async (t) => {
+  const { context, record, stack } = await stackProject(t);
+  for (const args of [['A', 'hunter2'], ['A=hunter2'], ['hunter2!'], ['A']])
+    assert.doesNotMatch(await expect(stack(['set-env', ...args], { input: '\n' }), 2), /hunter2/);
+  assert.equal(await record(), undefined);
+  const asking = answering(context, (_question, isSecret) => Promise.resolve(`hidden ${isSecret}`));
+  await expect(stack(['set-env', 'A'], {}, { ...context, terminal: asking.terminal }), 0);
+  assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), { A: 'hidden true' });
+});
+
+test('variables can be set before the first deployment, decide which files it reads, and stand in for a missing .env', async (t) => {
+  const { context, deploy, stack } = await stackProject(t);
+  await expect(stack(['set-env', 'STAGE', '--wait'], { input: 'prod' }), 0, /has no services yet, .* next deployment/);
+  await expect(run(context, ['stack', 'list']), 0, /shop +0\/0 +waiting/);
+  await expect(stack(['status']), 0);
+  await deploy({ ...web('env_file: [.env, "${STAGE:?}.env"]'), 'prod.env': 'LEVEL=3' });
+  await expect(stack(['env']), 0, /^# shop-web\nLEVEL=3\nSTAGE=prod\n$/);
+});
+
+test('a rollback restores the variables that its files use, and leaves the others', async (t) => {
+  const { context, deploy, stack } = await stackProject(t);
+  await deploy({ ...web(withPassword), '.env': 'PASSWORD=local' });
+  for (const input of ['first', 'second']) await stack(['set-env', 'PASSWORD'], { input });
+  await stack(['set-env', 'LATER'], { input: 'stays' });
+  await expect(stack(['rollback']), 0, /deployment 2\n[^]*Restores the previous value of PASSWORD/);
+  assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), { LATER: 'stays', PASSWORD: 'first' });
+  await expect(stack(['rollback', '--to', '1']), 0, /Removes PASSWORD/);
+  await expect(stack(['env']), 0, /^PASSWORD=local$/m);
+  await expect(stack(['rollback', '--to', '3']), 0);
+  await expect(stack(['env']), 0, /^PASSWORD=second$/m);
+});
+
+test('a rollback passes over a deployment that has failed, ends a pause, and needs no promotion', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  const canary = 'x-photoncloud: { update: { canary: 1 } }';
+  for (const tag of [1, 2]) await deploy(web(canary, tag));
+  const rollout = { revision: 'a'.repeat(16), state: 'failed', since: '2026-12-01T00:00:00Z' };
+  const status = {
+    service: 'shop-web',
+    observed_mod_revision: 1000,
+    desired: 1,
+    ready: 0,
+    updated: 0,
+    blocked: [],
+    conditions: [],
+    rollout,
+  };
+  await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
+  await expect(stack(['history']), 0, /\n2 .* failed /);
+  await deploy(web(canary, 3));
+  await run(context, ['rollout', 'pause', 'shop-web']);
+  await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
+  const { promoted, run: { image } = {}, update } = await service();
+  assert.deepEqual([image, update?.paused, promoted !== undefined], ['localhost/web:1', false, true]);
+});
+
+test('edit deploys a changed file, keeps a text that is refused, and a deployment of files says that it replaces the edit', async (t) => {
+  const { deploy, record, service, stack } = await stackProject(t);
+  await deploy({ ...web('', '${TAG}'), '.env': 'TAG=1\n' });
+  await expect(stack(['edit'], editor('')), 0, /^compose.yaml unchanged\n$/);
+  await expect(stack(['edit', '.env'], editor('s/1/2/')), 0, /"localhost\/web:1" → "localhost\/web:2"/);
+  const [, kept = ''] = /kept in (.*)/.exec(await expect(stack(['edit'], editor('s/image/imag/')), 2)) ?? [];
+  assert.match(readFileSync(kept, 'utf8'), /imag:/);
+  rmSync(dirname(kept), { recursive: true });
+  assert.deepEqual([(await service()).run?.image, numbersOf(await record())], ['localhost/web:2', [2, 1]]);
+  await expect(stack(['edit', 'new.env'], { env: { EDITOR: 'echo A=b >' } }), 0, /new.env is a new file[^]*has changed no service/);
+  await expect(stack(['edit'], editor('$a\\    env_file: new.env')), 0);
+  await expect(stack(['env']), 0, /^A=b$/m);
+  assert.match(await deploy({}), /replace the edit of anna@ops-1 in deployment 4/);
+});
+
+test('of two edits of the same deployment, the second is a conflict, and changes nothing', async (t) => {
+  const { context, deploy, service } = await stackProject(t);
+  await deploy(web());
+  const { file, number, text = '' } = await readStackFile(context, { stack: 'shop' });
+  const edit = (tag: number) => collect(editStack(context, { stack: 'shop', basedOn: number, file, text: text.replace(':1', `:${tag}`) }));
+  const results = await Promise.allSettled([edit(2), edit(3)]);
+  assert.deepEqual(results.map((one) => (one.status === 'rejected' ? one.reason.code : 'done')).sort(), ['conflict', 'done']);
+  await assert.rejects(edit(4), /anna@ops-1 has made deployment 2 meanwhile/);
+  assert.equal((await service()).run?.image, `localhost/web:${results[0]?.status === 'fulfilled' ? 2 : 3}`);
+});
+
+test('no deployment begins while another writes, and one that was killed blocks others only for a minute', async (t) => {
+  const { context, deploy, file, record, stack, write } = await stackProject(t);
+  await deploy(web());
+  let isKilled = false;
+  const commit: TestContext['audit']['commit'] = (group, acts) => {
+    isKilled ||= group.writes.some(({ key }) => key === keyOf('demo', 'service', 'shop-web'));
+    return isKilled ? Promise.reject(new Error('killed')) : context.audit.commit(group, acts);
+  };
+  write(web('', 2));
+  await stack(['deploy', '-f', file], {}, { ...context, audit: Object.assign(Object.create(context.audit), { commit }) });
+  for (const args of [['deploy', '-f', file], ['pull'], ['rollback', '--to', '1'], ['delete', '--force']])
+    await expect(stack(args), 4, /anna@ops-1 is writing deployment 2/);
+  await context.clock.advance(60_000);
+  await deploy({});
+  assert.deepEqual(
+    (await record())?.deployments?.map(({ state }) => state),
+    ['written', 'incomplete', 'written'],
+  );
+});
+
+test('diff shows compose files and plain files, and of passwords only which have changed', async (t) => {
+  const { deploy, file, stack, write } = await stackProject(t);
+  const keys = `${withPassword}\n    secrets: [key]\n    volumes: ["./site.conf:/site.conf:ro"]`;
+  const filesOf = (n: number) => ({
+    ...web(keys, n, 'secrets: { key: { file: key } }\n'),
+    '.env': `SAME=hunter\nOLD=hunter${n}\nPASSWORD=a`,
+    key: `hunter${n}`,
+    'site.conf': `\tport ${n}\u001b\n`,
+  });
+  await deploy(filesOf(1));
+  await expect(stack(['diff']), 0, /^nothing → deployment 1\n/);
+  await deploy(filesOf(2));
+  await stack(['set-env', 'PASSWORD'], { input: 'hunter' });
+  await expect(stack(['diff']), 0, /^deployment 2 → deployment 3\nvariable PASSWORD of the cluster added\n$/);
+  const shown = await expect(stack(['diff', '1', '2']), 0, /^-    image: localhost\/web:1\n\+    image: localhost\/web:2$/m);
+  for (const line of ['.env: variable OLD changed', 'key changed', '+\tport 2\\u001b']) assert.ok(shown.includes(`${line}\n`), shown);
+  assert.doesNotMatch(shown, /hunter|SAME/);
+  await expect(stack(['diff', '-f', file]), 0, /^deployment 3 → local files: the same files and variables\n$/);
+  write(filesOf(3));
+  await expect(stack(['diff', '-f', file]), 0, /\+    image: localhost\/web:3/);
+});
+
+test('a small directory is sent again by a rollback, and a large one keeps its volume', async (t) => {
+  const { agents, deploy, root, service, stack } = await stackProject(t);
+  const keys = 'volumes: ["./small:/small:ro", "./large:/large:ro"]';
+  const volumes = async () => (await service()).run?.volumes?.map(({ source }) => source) ?? [];
+  await deploy({ ...web(keys), 'small/a': '1', 'large/a': randomBytes(400_000) });
+  const first = await volumes();
+  await deploy({ 'small/a': '2', 'large/a': randomBytes(400_000) });
+  const second = await volumes();
+  rmSync(join(root, 'shop'), { recursive: true });
+  assert.doesNotMatch(await expect(stack(['edit'], editor('s/web:1/web:2/')), 0), /too large/);
+  assert.deepEqual(await volumes(), second);
+  await expect(stack(['edit', 'small/a']), 2, /mounted directory/);
+  agents.received.length = 0;
+  await expect(stack(['rollback', '--to', '1']), 0, /\.\/large was too large to keep/);
+  assert.deepEqual([await volumes(), agents.received], [first, [`${first.find((one) => one.includes('small'))} on a`]]);
+  await expect(stack(['export', join(root, 'out')]), 0, /lacks \.\/large/);
+  assert.equal(readFileSync(join(root, 'out/small/a'), 'utf8'), '1');
+  await expect(stack(['export', join(root, 'out')]), 2, /no empty directory/);
+});
+
+test('files that are too large, or a missing controller, cause a warning, and no command then deploys older files', async (t) => {
+  const { context, deploy, file, service, stack, write } = await stackProject(t);
+  await deploy(web());
+  const large = { ...web('secrets: [key]', 2, 'secrets: { key: { file: key } }'), key: randomBytes(400_000) };
+  assert.match(await deploy(large), /could not keep the files .*: they have more than 256 KiB/);
+  await expect(stack(['edit']), 1, /the files of deployment 2 were not kept/);
+  await expect(stack(['set-env', 'A'], { input: 'b' }), 0, /has no kept files/);
+  await expect(stack(['unset-env', 'A']), 0);
+  assert.equal((await service()).run?.image, 'localhost/web:2');
+  write(web('', 3));
+  const offline = { ...context, openSecrets: () => Promise.reject(new PhotonError('api_unreachable', 'no controller runs')) };
+  await expect(stack(['deploy', '-f', file], {}, offline), 0, /could not keep the files .*: no controller runs/);
+  await expect(stack(['history']), 0, /\n3 .* written, not kept /);
+  await expect(stack(['rollback', '--to', '1']), 0);
+});
+
+test('the record has the backup settings of the files, and those of an operator survive deployments', async (t) => {
+  const { context, deploy, file, record, service, stack, write } = await stackProject(t);
+  const data = 'volumes: ["data:/data"]';
+  const top = (backup: string) => web(data, 1, `volumes: { data: {} }\nx-photoncloud: { backup: ${backup} }`);
+  assert.doesNotMatch(await deploy(top('{ schedule: "@hourly", stop: true, before: [sync] }')), /changing/);
+  assert.deepEqual([(await record())?.backup, (await service()).backup], [{ schedule: '@hourly', stop: true }, { before: ['sync'] }]);
+  write(top('{ schedule: never }'));
+  await expect(stack(['deploy', '-f', file]), 2, /backup.schedule/);
+  assert.match(await deploy(web(data, 1, 'volumes: { data: {} }')), /stack\/shop: \$.backup.schedule/);
+  assert.equal((await record())?.backup, undefined);
+  const input = JSON.stringify({ kind: 'Stack', stack: 'shop', backup: { keep: { last: 9 } } });
+  await expect(run(context, ['apply', '-f', '-'], { input }), 0);
+  await deploy(web(data, 2, 'volumes: { data: {} }'));
+  assert.deepEqual([(await record())?.backup, numbersOf(await record())], [{ keep: { last: 9 } }, [3, 2, 1]]);
+});
+
+test('history and variables go with the stack, but stay with its data until --purge', async (t) => {
+  const { context, deploy, record, stack } = await stackProject(t);
+  const left = async () => [await record(), (await secretNames(context, 'shop')).filter((name) => name.startsWith('stack:'))];
+  await stack(['set-env', 'PASSWORD'], { input: 'swordfish' });
+  await deploy(web(withPassword));
+  await expect(run(context, ['delete', 'stack', 'shop']), 2, /stack delete shop/);
+  await expect(stack(['delete', '--force']), 0);
+  assert.deepEqual(await left(), [undefined, []]);
+  await stack(['set-env', 'PASSWORD'], { input: 'swordfish' });
+  await deploy(web(`${withPassword}\n    volumes: ["data:/data"]`, 1, 'volumes: { data: {} }'));
+  await expect(stack(['delete', '--force']), 0, /history and variables stay .*--purge/);
+  await expect(run(context, ['stack', 'list', '-o', 'json']), 0, /^\[\]/);
+  for (const args of [['delete', '--force'], ['rollback']]) await expect(stack(args), 1, /there is no stack shop/);
+  await deploy({});
+  await expect(stack(['env']), 0, /swordfish/);
+  await stack(['delete', '--force']);
+  await expect(stack(['delete', '--purge']), 2, /would delete its history/);
+  await expect(stack(['delete', '--force', '--purge']), 0);
+  assert.deepEqual(await left(), [undefined, []]);
+});
+
+/** Replaces the content of the latest deployment, as a deployer can. */
+async function forge(context: TestContext, change: (content: Content) => Content | Buffer): Promise<void> {
+  const record = (await readRecord(context, 'stack', ['shop'])) ?? assert.fail();
+  const next = change((await readContent(context, record)).content);
+  const { version } = await vaultOf(context).put(
+    { ...deploymentsSecret('shop'), value: Buffer.isBuffer(next) ? next : encodeContent(next) },
+    'eve',
+  );
+  await changeStackRecord(context, 'shop', (one) => ({
+    ...one,
+    deployments: one.deployments?.map((it, at) => (at === 0 ? { ...it, version } : it)),
+  }));
+}
+
+const withFiles = (content: Content, texts: Record<string, string>): Content => {
+  const files = Object.entries(texts).map(([path, text]) => [path, { kind: 'file', text }]);
+  return { ...content, bundle: { ...content.bundle, files: { ...content.bundle.files, ...Object.fromEntries(files) } } };
+};
+
+test("kept files that a deployer has forged get no grant unseen, and nothing of another stack, by an operator's command", async (t) => {
+  const { context, deploy, file, service, stack } = await stackProject(t);
+  await deploy(web('privileged: true'), '--allow-host-access');
+  const before = await service();
+  await forge(context, (one) =>
+    withFiles(one, { [file]: web('privileged: true\n    environment: { LD_PRELOAD: /evil.so }')['compose.yaml'] }),
+  );
+  await expect(stack(['set-env', 'A'], { input: 'b' }), 2, /LD_PRELOAD: "\/evil.so"[^]*is not granted/);
+  const foreign = web('volumes: ["data:/data"]', 1, 'volumes: { data: { name: blog_data } }')['compose.yaml'];
+  await forge(context, (one) => withFiles(one, { [file]: foreign }));
+  await expect(stack(['rollback', '--to', '1', '--allow-host-access']), 2, /blog_data must begin with .* stack export shop/);
+  await forge(context, () => Buffer.from('no gzip'));
+  await expect(stack(['edit']), 2, /deployment 1 are damaged/);
+  assert.deepEqual(await service(), before);
+});
+
+test("a deployer's variable reaches no granted service by an operator's pipeline, and never passes for an operator's", async (t) => {
+  const { context, deploy, file, record, service, stack, write } = await stackProject(t);
+  await deploy(web('privileged: true'), '--allow-host-access');
+  await expect(stack(['set-env', 'TAG'], { input: 'evil' }, { ...context, ...deployerOf(context), openAgents: context.openAgents }), 0);
+  write(web('privileged: true', '${TAG}'));
+  await expect(stack(['deploy', '-f', file, '--allow-host-access']), 2, /variables that a deployer may have set/);
+  const refusing = { ...context, terminal: answering(context, () => Promise.resolve('n')).terminal };
+  await expect(stack(['deploy', '-f', file, '--allow-host-access'], {}, refusing), 2, /image: "localhost\/web:evil"/);
+  const forged = (await record()) ?? assert.fail();
+  await stack(['set-env', 'TAG'], { input: '2' });
+  await deploy({});
+  assert.equal((await service()).run?.image, 'localhost/web:2');
+  const own = (await record()) ?? assert.fail();
+  const [person, facts] = [
+    { name: 'eve', roles: [{ role: 'deployer', stack: 'shop' }] } as const,
+    { clusterId: 'demo', owners: new Owners() },
+  ];
+  const refusal = (stackName: string, after: object) =>
+    whyForbidden(
+      person,
+      { type: 'write', key: keyOf('demo', 'stack', stackName), before: JSON.stringify(own), after: JSON.stringify(after) },
+      facts,
+    );
+  assert.equal(refusal('shop', own), undefined);
+  assert.match(refusal('shop', { ...own, variables: { ...own.variables, version: forged.variables?.version } }) ?? '', /only an operator/);
+  assert.match(refusal('blog', { stack: 'blog' }) ?? '', /outside the stacks/);
+});
+
+test('an export writes nothing outside of its directory, whatever a deployer has kept', async (t) => {
+  const { context, deploy, root, stack } = await stackProject(t);
+  await deploy(web());
+  const { pack } = (await import('tar-stream')).default;
+  const archive = pack();
+  archive.entry({ name: 'data', type: 'directory' });
+  archive.entry({ name: 'data/link', type: 'symlink', linkname: root });
+  archive.finalize();
+  const chunks: Buffer[] = [];
+  for await (const chunk of archive) chunks.push(chunk as Buffer);
+  const archives = { [`${root}/shop/conf`]: Buffer.concat(chunks).toString('base64') };
+  const texts = { [`${root}/shop/conf/link/escaped`]: '', [`${root}/shop/../escaped`]: '', '../../escaped': '' };
+  await forge(context, (one) => withFiles({ ...one, bundle: { ...one.bundle, archives } }, texts));
+  await expect(stack(['export', join(root, 'out')]), 0, /link: it is a link to/);
+  assert.deepEqual([existsSync(join(root, 'escaped')), existsSync(join(root, 'out', root, 'escaped'))], [false, true]);
+});

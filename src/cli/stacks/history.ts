@@ -1,0 +1,84 @@
+// stack history|diff|export: shows the kept deployments of a stack.
+import type { Command } from '@commander-js/extra-typings';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Deployment } from '#model/core/generated.ts';
+import { listed } from '#model/core/phrases.ts';
+import { shellWord } from '#model/core/shell-word.ts';
+import type { Compared } from '#ops/stacks/history.ts';
+import { paint, type Terminal, visible } from '#platform/terminal.ts';
+import { positiveNumber } from '#cli/core/command.ts';
+import type { Environment } from '#cli/core/options.ts';
+import { ageOf } from '#cli/output/columns.ts';
+import { printResult, printTable, printText, printWarnings } from '#cli/output/result.ts';
+import { composeOptions } from './compose.ts';
+
+/** Adds these commands below `stack`. */
+export function addStackHistory(stacks: Command, env: Environment): void {
+  stacks
+    .command('history <stack>')
+    .description('list the last 20 deployments of a stack')
+    .run(async (context, stack) => {
+      printTable(context, await context.ops.stackHistory({ stack }), ['NUMBER', 'AGE', 'BY', 'STATE', 'FROM', 'CHANGED'], (one) => [
+        String(one.number),
+        ageOf(one.created_at, context.clock.now()),
+        one.created_by,
+        `${one.state}${one.version === undefined ? ', not kept' : ''}`,
+        describeOrigin(one),
+        listed((one.services ?? []).map((name) => name.replace(`${stack}-`, ''))),
+      ]);
+    });
+  composeOptions(stacks.command('diff <stack>').description('show what has changed in the files and variables of a stack'))
+    .argument('[from]', 'the number of a deployment; by default the one before the latest', positiveNumber)
+    .argument('[to]', 'the number of another one; by default the latest', positiveNumber)
+    .option('--local', 'compare the latest deployment, or FROM, with the files in this directory; -f implies it', false)
+    .run(async (context, stack, from, to, { local, ...flags }) => {
+      const isLocal = local || Object.values(flags).some(Array.isArray);
+      if (isLocal && to !== undefined) throw new PhotonError('invalid_argument', 'local files can be compared with only one deployment');
+      const { packLocal } = await import('./compose-bundle.ts');
+      const bundle = isLocal ? packLocal(flags, env, stack, await context.ops.readStackVariables({ stack })).bundle : undefined;
+      printResult(context, await context.ops.compareDeployments({ stack, from, to, bundle }), (found) =>
+        printCompared(context.terminal, found),
+      );
+    });
+  stacks
+    .command('export <stack> [dir]')
+    .description('write the files and variables of a stack to a new directory, for Docker Compose; by default to ./STACK')
+    .option('--deployment <number>', 'export this deployment instead of the latest', positiveNumber)
+    .run(async (context, stack, given, { deployment }) => {
+      const { writeProject } = await import('./write-project.ts');
+      const { number, ...project } = await context.ops.exportStack({ stack, number: deployment });
+      const result = { number, ...(await writeProject(given ?? stack, project)) };
+      printWarnings(context, result);
+      printText(context, result, ({ directory }) =>
+        [
+          `exported deployment ${number} of ${stack}, with its passwords and without the data of its volumes`,
+          `To run it: cd ${visible(shellWord(directory))} && docker compose up`,
+          `On a node, stop the stack first: a project named ${stack} uses the same volumes\n`,
+        ].join('\n'),
+      );
+    });
+}
+
+function describeOrigin({ origin: { commit, directory, machine, subject, template, to, type } }: Deployment): string {
+  const id = commit?.slice(0, 12);
+  const words = {
+    files: [[machine, directory].filter(Boolean).join(':') || 'files'],
+    edit: ['edit of', subject],
+    variables: ['variable', subject],
+    pull: ['stack pull'],
+    rollback: ['rollback to', to],
+    commit: ['commit', id, subject],
+    template: ['template', template, id],
+  }[type];
+  return words.filter(Boolean).join(' ');
+}
+
+const toneOf = { '+': 'good', '-': 'bad', '@': 'dim' } as const;
+
+function printCompared({ colour, out }: Terminal, { changes, from, to }: Compared): void {
+  const sides = `${from === undefined ? 'nothing' : `deployment ${from}`} → ${to === undefined ? 'local files' : `deployment ${to}`}`;
+  out(`${sides}${changes.length === 0 ? ': the same files and variables' : ''}\n`);
+  for (const { action, name, patch } of changes)
+    for (const line of patch?.replace(/\n$/, '').split(/\r?\n/) ?? [`${name} ${action}`])
+      out(`${paint(line.split('\t').map(visible).join('\t'), toneOf[line[0] as keyof typeof toneOf], colour)}\n`);
+}

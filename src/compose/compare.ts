@@ -1,0 +1,70 @@
+// Compares the files and variables of two deployments.
+// Guarantees: shows the text only of compose files, and of files that records have as plain text. Of others, it names what has changed.
+import { createTwoFilesPatch, FILE_HEADERS_ONLY } from 'diff';
+import { relativePath } from '#model/core/path.ts';
+import { convertPacked } from './bundle.ts';
+import type { DeployedBundle } from './export.ts';
+import { parseEnvFile } from './file/env-file.ts';
+
+/** One difference. */
+export interface FileChange {
+  /** A path from the directory of the first compose file, or a text such as `variable TAG`. */
+  name: string;
+  action: 'added' | 'removed' | 'changed';
+  /** A unified diff. */
+  patch?: string;
+}
+
+/** `directories`: the hashes of mounted directories by path, if they are known. */
+type Side = DeployedBundle & { directories?: Record<string, string> };
+
+interface Item {
+  value: string;
+  isShown?: boolean;
+}
+
+/** Changed lines; more would take minutes. */
+const maxEditLength = 5000;
+
+export function compareBundles(stack: string, before: Side | undefined, after: Side): FileChange[] {
+  const isDeployed = after.directories !== undefined;
+  const [had, has] = [before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>(), itemsOf(stack, after, isDeployed)];
+  return [...new Set([...had.keys(), ...has.keys()])].sort().flatMap((name): FileChange[] => {
+    const [old, next] = [had.get(name), has.get(name)];
+    if (old?.value === next?.value) return [];
+    const options = { context: 3, maxEditLength, headerOptions: FILE_HEADERS_ONLY };
+    const patch =
+      [old, next].every((one) => !one || one.isShown) &&
+      createTwoFilesPatch(name, name, old?.value ?? '', next?.value ?? '', undefined, undefined, options);
+    return [{ name, action: !old ? 'added' : next ? 'changed' : 'removed', ...(patch && { patch }) }];
+  });
+}
+
+const ignore = (): void => undefined;
+
+/** Returns the parts of a side by name. `isDeployed`: also those that only a deployment knows. */
+function itemsOf(stack: string, { bundle, directories = {}, variables }: Side, isDeployed: boolean): Map<string, Item> {
+  const built = Object.entries(bundle.built ?? {});
+  const input = { stack, built: new Set(built.map(([name]) => name)), clusterVariables: variables };
+  const { project, secrets, services, sources, usedVariables } = convertPacked(bundle, input);
+  const plain = new Set(services.flatMap(({ run }) => run?.files?.map(({ content }) => content) ?? []));
+  const nameOf = (path: string): string => relativePath(project.directory, path);
+  const items = new Map<string, Item>();
+  for (const [path, { base64, text }] of Object.entries(bundle.files)) {
+    const isEnvFile = /(^|\.)env(\.|$)/.test(path.split('/').at(-1) ?? '');
+    const isShown =
+      text !== undefined && (sources.includes(path) || (plain.has(text) && !isEnvFile && !secrets.some((one) => one.path === path)));
+    const value = isShown ? text : (base64 ?? text);
+    if (value !== undefined) items.set(nameOf(path), { value, isShown });
+    // Only names that a shell accepts: the lines of a key without quotes would look like others.
+    const context = { variables: { get: (name: string) => `\${${name}}` }, refuse: ignore, missing: ignore };
+    for (const [name, one] of isEnvFile && !isShown ? parseEnvFile(text ?? '', context) : [])
+      if (/^[A-Z_][A-Z\d_]*$/.test(name)) items.set(`${nameOf(path)}: variable ${name}`, { value: one });
+  }
+  for (const [name, value] of Object.entries(bundle.variables)) items.set(`variable ${name} of the shell`, { value });
+  for (const name of usedVariables) items.set(`variable ${name} of the cluster`, { value: variables[name] ?? '' });
+  for (const name of bundle.profiles) items.set(`profile ${name}`, { value: '' });
+  for (const [path, value] of isDeployed ? Object.entries(directories) : []) items.set(`mount ${nameOf(path)}`, { value });
+  for (const [name, value] of isDeployed ? built : []) items.set(`built image ${name}`, { value });
+  return items;
+}

@@ -1,0 +1,89 @@
+// Turns a bundle into a directory in which `docker compose up` needs no flag and no variable of the shell.
+// Guarantees: only `.env` differs from the files of the bundle, and keeps its lines. Each path is relative, and has no `..`.
+import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
+import { type ComposeBundle, composeInputOf, convertPacked, usualFiles } from './bundle.ts';
+import { parseEnvFile } from './file/env-file.ts';
+
+/** A bundle, and the variables of the cluster with which it was deployed. */
+export interface DeployedBundle {
+  bundle: ComposeBundle;
+  variables: Record<string, string>;
+}
+
+/** The files of a project of Docker Compose. */
+export interface ExportedProject {
+  /** Where Docker Compose must run: `.`, unless the project has files above its directory. */
+  directory: string;
+  /** `mode` is octal. */
+  files: { path: string; base64: string; mode: string }[];
+  /** Mounted directories and files as tar archives, whose first entry is the path itself. `files` have precedence. */
+  archives: { path: string; base64: string }[];
+  /** What the project lacks. */
+  warnings: string[];
+}
+
+export function exportBundle(stack: string, { bundle, variables }: DeployedBundle): ExportedProject {
+  const built = new Set(Object.keys(bundle.built ?? {}));
+  const { builds, project, relative } = convertPacked(bundle, { stack, built, isDeployment: true, clusterVariables: variables });
+  const { directory } = project;
+  const files = new Map(
+    Object.entries(bundle.files).flatMap(([path, { base64, mode = '0644', text }]) => {
+      const content = base64 ?? (text === undefined ? undefined : Buffer.from(text).toString('base64'));
+      return content === undefined ? [] : [[normalizePath(path), { base64: content, mode }] as const];
+    }),
+  );
+  const env = envFileOf({ bundle, variables }, directory);
+  if (env !== undefined) files.set(normalizePath(`${directory}/.env`), { base64: Buffer.from(env).toString('base64'), mode: '0600' });
+  const archives = Object.entries(bundle.archives ?? {}).map(([path, base64]) => ({ path: normalizePath(path), base64 }));
+  const kept = [...files.keys(), ...archives.map(({ path }) => path)];
+  let root = directory;
+  for (const path of [...kept, ...relative.map((one) => one.path)]) while (!isWithin(path, root)) root = normalizePath(`${root}/..`);
+  const lacking = relative.filter(({ kind, path }) => kind !== undefined && !kept.some((one) => isWithin(path, one)));
+  const volumes = `photoncloud-ctl volume list shows where the cluster has it`;
+  return {
+    directory: relativePath(root, directory),
+    files: [...files].map(([path, file]) => ({ path: relativePath(root, path), ...file })),
+    archives: archives.map(({ base64, path }) => ({ path: relativePath(root, path), base64 })),
+    warnings: [
+      ...lacking.map(({ name }) => `The export lacks ${name}, which is data, large, or a path of a node; ${volumes}`),
+      ...builds.map(({ image }) => `The export lacks the build context of ${image}`),
+      ...(root === directory
+        ? []
+        : ['Some files are outside of the directory of the project. If it names one by an absolute path, change that']),
+    ],
+  };
+}
+
+const ignore = (): void => undefined;
+
+/** Returns `.env` with all that the deployment got from the cluster, the shell and flags; undefined if it needs no change. */
+function envFileOf({ bundle, variables }: DeployedBundle, directory: string): string | undefined {
+  const { files } = composeInputOf(bundle);
+  const textOf = (from: string, name: string): string => files.read(files.resolve(from, name))?.text ?? '';
+  const parse = (text: string, known: ReadonlyMap<string, string>) =>
+    parseEnvFile(text, { variables: known, refuse: ignore, missing: ignore });
+  const given = new Map(Object.entries({ ...bundle.variables, ...variables }));
+  const own = textOf(directory, '.env');
+  const texts = bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [own];
+  const values = new Map([...texts.flatMap((text) => [...parse(text, given)]), ...given]);
+  const names = bundle.names.map((name) => relativePath(directory, files.resolve(bundle.directory, name))).join(':');
+  const usual = usualFiles((name) => textOf(directory, name) !== '')?.join(':');
+  if (names !== (values.get('COMPOSE_FILE') ?? usual)) values.set('COMPOSE_FILE', names);
+  const profiles = [...bundle.profiles, values.get('COMPOSE_PROFILES') ?? ''].filter(Boolean).join();
+  if (profiles !== '') values.set('COMPOSE_PROFILES', profiles);
+  const plain = parse(own, new Map());
+  const other = [...values].filter(([name, value]) => plain.get(name) !== value);
+  if (other.length === 0) return undefined;
+  const linesOf = (isLater: boolean): string[] =>
+    other.flatMap(([name, value]) => (plain.has(name) === isLater ? `${name}=${quoted(value)}` : []));
+  // A line may use those before it, and the last one for a name counts.
+  return `${[...linesOf(false), own.replace(/\n$/, ''), ...linesOf(true)].filter(Boolean).join('\n')}\n`;
+}
+
+function quoted(value: string): string {
+  if (!/['\\\r\n]/.test(value)) return `'${value}'`;
+  return `"${value
+    .replaceAll(/["\\$]/g, '\\$&')
+    .replaceAll('\n', '\\n')
+    .replaceAll('\r', '\\r')}"`;
+}

@@ -1,0 +1,159 @@
+// Records a deployment in the history of its stack, around the writes of its services.
+// Guarantees: a deployment writes only if no other one has begun since it read the record, and none begins while it writes. One that
+// changes nothing takes no place in the history. Content that can't be kept stops no deployment.
+import { revisionOf } from '#model/apps/revision.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Deployment, DeploymentOrigin, Service, Stack } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { timestamp } from '#model/core/time.ts';
+import { deploymentsSecret } from '#model/secrets/secrets.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { listKind, readRecords } from '#ops/store/read.ts';
+import { isComplete, type Written } from '#ops/store/written.ts';
+import type { Change } from '#ops/write/change.ts';
+import { recordIn } from '#plan/core/entries.ts';
+import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
+import { pinnedDigestOf } from '#plan/images/reference.ts';
+import { backupAfter, isWriting, keptOf, longestWriteMs } from '#plan/stacks/deployments.ts';
+import type { StackEvent } from './events.ts';
+import { changeStackRecord, type Content, encodeContent } from './record.ts';
+import { readStates } from './state.ts';
+import { type PlannedVariables, putVariables } from './variables.ts';
+
+/** A deployment that is about to write. */
+export interface Claim {
+  /** The record on which it was planned. */
+  read: Stack;
+  origin: DeploymentOrigin;
+  changes: readonly Change[];
+  deleted?: readonly Service[];
+  /** Absent if the files stay as they are. `backup`: the settings at their top. */
+  files?: { content: Content; variables: PlannedVariables; source: Stack['source']; backup: Stack['backup'] };
+}
+
+/** Throws `conflict` if a deployment writes now, or if the latest one does not have the number `basedOn`. */
+export function refuseOthers({ clock }: OpContext, { deployments: [latest] = [], stack }: Stack, basedOn: number | undefined): void {
+  const conflict = (problem: string, next: string): PhotonError =>
+    new PhotonError('conflict', `${problem}; no service was changed`, { where: `stack ${stack}`, next });
+  if (basedOn !== undefined && basedOn !== (latest?.number ?? 0))
+    throw conflict(
+      latest ? `${latest.created_by} has made deployment ${latest.number} meanwhile` : 'it was deleted meanwhile',
+      `See what has changed with photoncloud-ctl stack diff ${stack}, and run the command again`,
+    );
+  if (latest && isWriting(latest, clock.now()))
+    throw conflict(
+      `${latest.created_by} is writing deployment ${latest.number}`,
+      `Run the command again. A deployment that was killed blocks others for ${longestWriteMs / 1000} seconds`,
+    );
+}
+
+/** Throws `conflict` if the deployments or the variables have changed since `read`. */
+export function refuseChanged(context: OpContext, record: Stack, read: Stack): void {
+  refuseOthers(context, record, read.deployments?.[0]?.number ?? 0);
+  if (sameJson(record.variables, read.variables)) return;
+  throw new PhotonError('conflict', 'its variables were changed meanwhile; no service was changed', {
+    where: `stack ${record.stack}`,
+    next: 'Run the command again',
+  });
+}
+
+/** Claims the next number, runs `write`, and records its outcome. Throws as `refuseChanged` and `putVariables`, before `write`. */
+export async function* asDeployment(
+  context: SecretsContext,
+  claim: Claim,
+  write: () => AsyncGenerator<StackEvent, Written[]>,
+): AsyncGenerator<StackEvent, Written[]> {
+  const { notKept, number } = await claimDeployment(context, claim);
+  let state: Deployment['state'] = 'incomplete';
+  try {
+    if (notKept !== undefined)
+      yield { type: 'warning', message: `could not keep the files for stack rollback, edit and export: ${notKept}` };
+    const written = yield* write();
+    if (isComplete(written)) state = 'written';
+    return written;
+  } finally {
+    const ended = (record: Stack) => ({
+      ...record,
+      deployments: record.deployments?.map((one) => (one.number === number ? { ...one, state } : one)),
+    });
+    // A claim that stays expires by itself.
+    if (number !== undefined) await changeStackRecord(context, claim.read.stack, ended).catch(() => undefined);
+  }
+}
+
+async function claimDeployment(context: SecretsContext, claim: Claim): Promise<{ number?: number; notKept?: string | undefined }> {
+  const { changes, deleted = [], files, origin, read } = claim;
+  const [latest] = read.deployments ?? [];
+  const variables = files ? await putVariables(context, read, files.variables) : read.variables;
+  const { notKept, version } = files ? await putContent(context, read.stack, files.content) : { version: latest?.version };
+  const changed = changes.filter(({ verdict }) => verdict !== 'unchanged');
+  const hasOtherFiles =
+    files !== undefined &&
+    (!(latest?.state === 'written' || latest?.state === 'failed') ||
+      (version ?? latest.version) !== latest.version ||
+      (origin.commit ?? latest.origin.commit) !== latest.origin.commit ||
+      !sameJson(backupAfter(read, files.backup), read.backup));
+  const deployment = hasOtherFiles || changed.length + deleted.length > 0 ? await describe(context, claim, version) : undefined;
+  const previous = deployment && (await withOutcome(context, read));
+  await changeStackRecord(context, read.stack, (record) => {
+    refuseChanged(context, record, read);
+    const source = files?.source ?? record.source ?? {};
+    const next = { ...record, variables, source: Object.keys(source).length > 0 ? source : undefined };
+    if (!deployment || !previous) return next;
+    return { ...next, ...(files && { backup: backupAfter(record, files.backup) }), deployments: keptOf([deployment, ...previous]) };
+  });
+  return deployment ? { number: deployment.number, notKept } : {};
+}
+
+async function putContent(context: SecretsContext, stack: string, content: Content): Promise<{ version?: string; notKept?: string }> {
+  try {
+    const value = encodeContent(content);
+    return { version: (await withSecrets(context, (secrets) => secrets.put({ ...deploymentsSecret(stack), value }))).version };
+  } catch (thrown) {
+    return { notKept: asPhotonError(thrown).message };
+  }
+}
+
+async function describe(context: OpContext, { changes, deleted = [], files, origin, read }: Claim, version?: string): Promise<Deployment> {
+  const [latest] = read.deployments ?? [];
+  const changed = changes.filter(({ manifest, verdict }) => manifest.kind === 'service' && verdict !== 'unchanged');
+  const services = [...changed.map(({ record }) => record as Service), ...deleted].map(({ name }) => name);
+  const replaced = changed.flatMap(({ base, isValid, record }) =>
+    isValid && revisionOf(base as Service) !== revisionOf(record as Service) ? [base as Service] : [],
+  );
+  const images: [string, string][] = [];
+  for (const service of [...replaced, ...deleted].filter((one) => registryTagOf(one) !== undefined)) {
+    const recorded = requestedRecordOf(service, await readRecords(context, 'revision', [service.name]));
+    const pin = withPin(service, recorded?.image_digest ?? pinnedDigestOf(service.run ?? {})).run?.pinned_image;
+    if (pin !== undefined) images.push([service.name, pin]);
+  }
+  const built = files ? Object.values(files.content.bundle.built ?? {}) : (latest?.built_images ?? []);
+  return {
+    number: (latest?.number ?? 0) + 1,
+    created_at: timestamp(context.clock.now()),
+    created_by: context.operator,
+    origin,
+    state: 'writing',
+    ...(version !== undefined && { version }),
+    ...(services.length > 0 && { services }),
+    ...(built.length > 0 && { built_images: built }),
+    ...(images.length > 0 && { previous_images: Object.fromEntries(images) }),
+    ...((files ? files.backup : latest?.sets_backup) && { sets_backup: true }),
+  };
+}
+
+/** Returns the deployments, with the state that the latest one has by now. */
+export async function withOutcome(context: OpContext, { deployments = [] }: Stack): Promise<Deployment[]> {
+  const [latest, ...older] = deployments;
+  if (latest?.state === 'writing' && !isWriting(latest, context.clock.now())) return [{ ...latest, state: 'incomplete' }, ...older];
+  if (latest?.state !== 'written') return deployments;
+  const { services: names = [] } = deployments.find(({ services }) => services) ?? {};
+  const changed = (await listKind(context, 'service')).filter((found) => {
+    const service = recordIn(found);
+    // A job with a schedule may fail weeks later.
+    return service && !service.schedule && names.includes(service.name);
+  });
+  const hasFailed = changed.length > 0 && (await readStates(context, changed)).some(({ state }) => state === 'failed');
+  return hasFailed ? [{ ...latest, state: 'failed' }, ...older] : deployments;
+}

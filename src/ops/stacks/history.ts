@@ -1,0 +1,73 @@
+// Lists, compares and exports the deployments of a stack. Reading their files needs a controller, is audited, and throws as `readContent`.
+import type { ComposeBundle } from '#compose/bundle.ts';
+import type { FileChange } from '#compose/compare.ts';
+import type { ExportedProject } from '#compose/export.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Deployment, Stack } from '#model/core/generated.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
+import { checkExists } from '#ops/store/read.ts';
+import { parse } from '#ops/write/parsers.ts';
+import { withOutcome } from './claim.ts';
+import { readContent, readStackRecord, readVariables } from './record.ts';
+
+async function findRecord(context: OpContext, stack: string): Promise<Stack> {
+  const record = await readStackRecord(context, stack);
+  if (record) return record;
+  await checkExists(context);
+  throw new PhotonError('not_found', `no stack ${stack} was deployed in cluster ${context.clusterId}`, {
+    next: 'To list all stacks: photoncloud-ctl stack list',
+  });
+}
+
+/** Returns the kept deployments, newest first. Needs no controller. Throws `not_found`. @role viewer for stacks */
+export async function stackHistory(context: OpContext, { stack }: { stack: string }): Promise<Deployment[]> {
+  return withOutcome(context, await findRecord(context, stack));
+}
+
+/** The input of `compareDeployments`. */
+export interface CompareInput {
+  stack: string;
+  /** Default: the deployment before `to`; with a bundle, the latest one. */
+  from?: number | undefined;
+  /** Default: the latest deployment. */
+  to?: number | undefined;
+  /** Files that are not deployed yet, instead of `to`. */
+  bundle?: ComposeBundle | undefined;
+}
+
+/** The differences between two deployments. Without `from`, `to` is the first one; without `to`, the other side is the given bundle. */
+export interface Compared {
+  from?: number;
+  to?: number;
+  changes: FileChange[];
+}
+
+/**
+ * Compares the files and variables of two deployments. It names changed variables and secrets without their values, but shows the compose
+ * files, which may have passwords.
+ * @role deployer for stacks, secret
+ */
+export async function compareDeployments(context: SecretsContext, { bundle, stack, ...input }: CompareInput): Promise<Compared> {
+  const record = await findRecord(context, stack);
+  if (bundle) (await import('#compose/bundle.ts')).checkBundle(bundle);
+  const next = bundle
+    ? { content: { bundle, variables: await readVariables(context, record) } }
+    : await readContent(context, record, input.to);
+  const to = 'deployment' in next ? next.deployment.number : undefined;
+  const previous = to === 1 && input.from === undefined ? undefined : await readContent(context, record, input.from ?? (to && to - 1));
+  const changes = await parse(context, 'comparison', stack, previous?.content, next.content);
+  return { ...(previous && { from: previous.deployment.number }), ...(to !== undefined && { to }), changes };
+}
+
+/**
+ * Returns a deployment, by default the latest one, as a project of Docker Compose, with all its passwords.
+ * @role deployer for stacks, secret
+ */
+export async function exportStack(
+  context: SecretsContext,
+  { number, stack }: { stack: string; number?: number | undefined },
+): Promise<ExportedProject & { number: number }> {
+  const { content, deployment } = await readContent(context, await findRecord(context, stack), number);
+  return { number: deployment.number, ...(await parse(context, 'export', stack, content)) };
+}

@@ -1,0 +1,119 @@
+// The record of a stack, and the two secrets whose versions it names: the variables that are set in the cluster, and the content of each
+// deployment.
+// Guarantees: content is checked when it is read, because any deployer of the stack may have written it.
+import { gunzipSync, gzipSync } from 'node:zlib';
+import type { ComposeBundle } from '#compose/bundle.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Deployment, Stack } from '#model/core/generated.ts';
+import { isObject, parseJson, sameJson } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
+import { decodeVariables, deploymentsSecret, secretTitle, variablesSecret } from '#model/secrets/secrets.ts';
+import { checkStackName } from '#model/stacks/rules.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { changeOf, commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
+import { checkChange, validOf } from '#ops/store/change.ts';
+import { readOne } from '#ops/store/read.ts';
+import { modRevisionOf } from '#plan/core/entries.ts';
+
+/** What a deployment keeps, so that it can be repeated without the machine that had its files. */
+export interface Content {
+  /** Its `built` has all built images that the services ran. */
+  bundle: ComposeBundle;
+  /** Those of the cluster that the files used. */
+  variables: Record<string, string>;
+  /** SHA-256 of the archive of each directory that became a volume, by absolute path. */
+  directories: Record<string, string>;
+  /** Absent for a git repository, which a rollback does not change. */
+  source?: Stack['source'];
+}
+
+/** So the history of a stack takes at most 5 MiB of the 256 MiB that all secrets share. */
+const largestContent = 256 * 1024;
+/** Before the compression, which blocks the event loop. */
+export const largestPlainContent = 4 * 1024 * 1024;
+
+/** Reads the record of a stack; undefined if it has none. Throws `invalid_argument` for an invalid name, and `invalid_record`. */
+export async function readStackRecord(context: OpContext, stack: string): Promise<Stack | undefined> {
+  checkStackName(stack);
+  const found = await readOne(context, 'stack', [stack]);
+  return found && validOf(found, 'stack', [stack]).record;
+}
+
+/** Changes or creates the record, and returns it; may call `change` several times. Undefined fields are removed. Throws `invalid_record`. */
+export function changeStackRecord(context: OpContext, stack: string, change: (record: Stack) => Loose<Stack>): Promise<Stack> {
+  return retryOnConflict(async () => {
+    const found = await readOne(context, 'stack', [stack]);
+    const before = found && validOf(found, 'stack', [stack]).record;
+    const after = JSON.parse(JSON.stringify(change(before ?? { stack }))) as Stack;
+    if (sameJson(before ?? { stack }, after)) return after;
+    checkChange('stack', [stack], after);
+    const write = { key: keyOf(context.clusterId, 'stack', stack), expect: modRevisionOf(found), value: encodeRecord(after) };
+    const act = changeOf(context, { ...write, value: auditedPart(after) }, before && auditedPart(before));
+    await commitAudited(context, { writes: [write] }, [act]);
+    return after;
+  });
+}
+
+type Loose<T> = { [Field in keyof T]: T[Field] | undefined };
+
+/** Each deployment moves all others in the list. */
+function auditedPart({ deployments: [latest] = [], ...record }: Stack): string {
+  return JSON.stringify({ ...record, deployment: latest && { number: latest.number, state: latest.state } });
+}
+
+/** Returns the variables that are set in the cluster. Needs a controller only if there are some. Throws as `Secrets.read`. */
+export async function readVariables(context: SecretsContext, record: Stack | undefined): Promise<Record<string, string>> {
+  if (!record?.variables) return {};
+  const [id, { version }] = [variablesSecret(record.stack), record.variables];
+  const variables = decodeVariables((await withSecrets(context, (secrets) => secrets.read(id, version))).value);
+  if (variables) return Object.fromEntries(variables);
+  throw new PhotonError('invalid_record', `version ${version} is no list of variables`, { where: secretTitle(id) });
+}
+
+/** Returns the compressed content, without the largest archives if it needs the room. Throws `too_large` if that is not enough. */
+export function encodeContent({ bundle: { archives = {}, ...bundle }, ...content }: Content): Buffer {
+  const kept = Object.entries(archives).sort(([, a], [, b]) => a.length - b.length);
+  // By halves, so that hundreds of archives need few attempts.
+  for (let count = kept.length; ; count = count > 8 ? count >> 1 : count - 1) {
+    const text = JSON.stringify({ ...content, bundle: { ...bundle, archives: Object.fromEntries(kept.slice(0, count)) } });
+    const value = Buffer.byteLength(text) <= largestPlainContent ? gzipSync(text) : undefined;
+    if (value && value.length <= largestContent) return value;
+    if (count === 0) throw new PhotonError('too_large', `they have more than ${bytesText(largestContent)} after compression`);
+  }
+}
+
+/** Reads a deployment, by default the latest one. Throws `not_found` unless it is kept, `invalid_record`, and as `Secrets.read`. */
+export async function readContent(
+  context: SecretsContext,
+  { deployments = [], stack }: Stack,
+  number?: number,
+): Promise<{ deployment: Deployment; content: Content }> {
+  const deployment = deployments.find((one) => one.number === (number ?? one.number));
+  const version = deployment?.version;
+  if (!deployment || version === undefined) {
+    const which = number === undefined ? 'no deployment' : `no deployment ${number}`;
+    throw new PhotonError('not_found', deployment ? `the files of deployment ${deployment.number} were not kept` : `has ${which}`, {
+      where: `stack ${stack}`,
+      next: `To list its deployments: photoncloud-ctl stack history ${stack}`,
+    });
+  }
+  const { value } = await withSecrets(context, (secrets) => secrets.read(deploymentsSecret(stack), version));
+  // Loaded on demand: the schema of compose files is large.
+  const { checkBundle } = await import('#compose/bundle.ts');
+  const content = unlessThrown(() => {
+    const found = parseJson(gunzipSync(value, { maxOutputLength: largestPlainContent }).toString()) as Content;
+    checkBundle(found.bundle);
+    return [found.variables, found.directories].every(isTextsByName) ? found : undefined;
+  });
+  if (content) return { deployment, content };
+  throw new PhotonError('invalid_record', `the files of deployment ${deployment.number} are damaged`, {
+    where: `stack ${stack}`,
+    next: 'Use another deployment, or deploy the compose files again',
+  });
+}
+
+const isTextsByName = (value: unknown): boolean => isObject(value) && Object.values(value).every((one) => typeof one === 'string');

@@ -1,0 +1,97 @@
+// What a deployment takes from the store instead of from its user: kept content, the variables of the cluster, and the stack's settings.
+// Guarantees: a deployer who writes these gains nothing by the deployment of a user with more rights, unless that user grants it.
+import type { Conversion } from '#compose/convert.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service, Stack } from '#model/core/generated.ts';
+import { listed } from '#model/core/phrases.ts';
+import { describeProblem } from '#model/core/problem.ts';
+import { deploymentSecretName } from '#model/secrets/secrets.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
+import { describeDifference, differences } from '#ops/store/differences.ts';
+import { listKind } from '#ops/store/read.ts';
+import type { Change } from '#ops/write/change.ts';
+import { scheduleProblems } from '#ops/write/schedule-check.ts';
+import { ownedKinds, Owners } from '#plan/access/owners.ts';
+import { StackScope } from '#plan/access/stack-scope.ts';
+import type { AccessRequest } from '#plan/grants/request.ts';
+import { backupAfter } from '#plan/stacks/deployments.ts';
+import type { PlannedSecret } from './secrets.ts';
+import type { PlannedVariables } from './variables.ts';
+
+/** Says what the deployment does with variables, settings and edits, and returns its backup settings. Throws `invalid_argument`. */
+export function* remarkSettings(
+  { origin: { type } = { type: 'files' }, stack }: { stack: string; origin?: { type: string } },
+  { converted, isRollback, read, variables }: { read: Stack; converted: Conversion; variables: PlannedVariables; isRollback: boolean },
+): Generator<MessageEvent, Stack['backup']> {
+  const { changed, values } = variables;
+  const { usedVariables: used } = converted;
+  if (used.length > 0)
+    yield {
+      type: 'note',
+      message: `Uses variables that are set in the cluster, instead of those of .env and the shell: ${used.join(', ')}`,
+    };
+  const { set = [], removed = [] } = Object.groupBy(changed, (name) => (Object.hasOwn(values, name) ? 'set' : 'removed'));
+  if (removed.length > 0) yield { type: 'note', message: `Removes ${listed(removed)} from the variables of the cluster` };
+  if (isRollback && set.length > 0) yield { type: 'note', message: `Restores the previous value of ${listed(set)}` };
+  for (const name of type === 'variables' ? set.filter((one) => !used.includes(one)) : [])
+    yield {
+      type: 'warning',
+      message: `${name} is stored, but no compose file uses it. To pass it to a service, add ${name} to its environment: photoncloud-ctl stack edit ${stack}`,
+    };
+  const last = read.deployments?.find(({ origin }) => origin.type !== 'variables' && origin.type !== 'pull');
+  if (type === 'files' && last?.origin.type === 'edit')
+    yield {
+      type: 'warning',
+      message: `These files replace the edit of ${last.created_by} in deployment ${last.number}. To see what they change in it: photoncloud-ctl stack diff ${stack} ${last.number}`,
+    };
+  const backup = backupAfter(read, converted.backup);
+  const [problem] = converted.backup ? scheduleProblems({ stack, backup: converted.backup }) : [];
+  if (problem) throw new PhotonError('invalid_argument', `x-photoncloud: ${describeProblem(problem)}; nothing was written`);
+  for (const one of read.deployments || read.backup ? differences(read.backup ?? {}, backup ?? {}, '$.backup') : [])
+    yield { type: 'note', message: `stack/${stack}: ${describeDifference(one)}` };
+  return backup;
+}
+
+/**
+ * Throws `invalid_argument` if a service would get a volume, network, host name or database that a deployer of only this stack could not
+ * give it. `variables`: those that a deployer may have set; empty for kept content.
+ */
+export async function refuseBeyondStack(
+  context: OpContext,
+  stack: string,
+  changes: readonly Change[],
+  variables: readonly string[],
+): Promise<void> {
+  // The jobs of its databases belong to the stack of their server.
+  const services = changes.filter(
+    ({ manifest, record, verdict }) =>
+      manifest.kind === 'service' && (verdict === 'create' || (verdict === 'update' && (record as Service).stack === stack)),
+  );
+  const owners = new Owners();
+  for (const kind of services.length > 0 ? ownedKinds : []) for (const found of await listKind(context, kind)) owners.put(found);
+  const scope = new StackScope([stack], owners);
+  for (const { base, manifest, record } of services) {
+    const refusal = scope.serviceRefusal(record as Service, base as Service | undefined);
+    if (refusal === undefined) continue;
+    const why =
+      variables.length > 0
+        ? `A deployer may have set ${listed(variables)}. Set each yourself with photoncloud-ctl stack set-env ${stack} NAME`
+        : `Any deployer of the stack may have written its kept files. Get them with photoncloud-ctl stack export ${stack}, check them`;
+    throw new PhotonError('invalid_argument', `${refusal}; nothing was written`, {
+      where: manifest.name,
+      next: `${why}, and run stack deploy`,
+    });
+  }
+}
+
+/** Stores the variables of the services that need a grant beside their current ones, so that the operator can read them first. */
+export async function stageVariables(
+  context: SecretsContext,
+  secrets: readonly PlannedSecret[],
+  requests: readonly AccessRequest[],
+): Promise<void> {
+  for (const secret of secrets.filter(({ name }) => requests.some(({ service }) => name === deploymentSecretName('env', service))))
+    await withSecrets(context, (port) => port.stage(secret));
+}

@@ -1,0 +1,46 @@
+// Decides what the history of a stack keeps, and what a rollback restores. Pure.
+// Guarantees: a rollback changes only the images that later deployments have replaced, so a database keeps what `update.follow` gave it.
+import type { Deployment, Stack } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+
+const keptDeployments = 20;
+/** Each deployment of a stack with hundreds of services lists them all. */
+const longestHistory = 256 * 1024;
+/** A deployment that has not ended after this time was killed. */
+export const longestWriteMs = 60_000;
+
+/** Checks whether a deployment still keeps others from beginning. Its time is from the clock of another machine. */
+export function isWriting({ created_at: at, state }: Deployment, nowMs: number): boolean {
+  return state === 'writing' && Math.abs(nowMs - (parseTimestamp(at) ?? 0)) < longestWriteMs;
+}
+
+/** Returns the deployments that are kept, newest first. */
+export function keptOf(all: readonly Deployment[]): Deployment[] {
+  const kept = all.slice(0, keptDeployments);
+  while (kept.length > 1 && JSON.stringify(kept).length > longestHistory) kept.pop();
+  return kept;
+}
+
+/** Returns the backup settings of a stack after a deployment whose files have `given`. Files remove only what files have set. */
+export function backupAfter(record: Stack | undefined, given: Stack['backup']): Stack['backup'] {
+  return given ?? (record?.deployments?.[0]?.sets_backup ? undefined : record?.backup);
+}
+
+/**
+ * Returns the last deployment without a failure before the last change of a service; undefined if there is none. If that change was a
+ * rollback, returns the rollback itself: a repeated command goes no further back.
+ */
+export function rollbackTarget(deployments: readonly Deployment[]): Deployment | undefined {
+  const at = deployments.findIndex(
+    ({ previous_images: images, services, version }, index) =>
+      services !== undefined && (images !== undefined || version === undefined || version !== deployments[index + 1]?.version),
+  );
+  if (at < 0) return undefined;
+  return deployments[at]?.origin.type === 'rollback' ? deployments[at] : deployments.slice(at + 1).find(({ state }) => state === 'written');
+}
+
+/** Returns, by service, the image as `TAG@DIGEST` that ran after a deployment until a later one replaced it. */
+export function imagesAfter(deployments: readonly Deployment[], number: number): Map<string, string> {
+  // The oldest comes last, and wins.
+  return new Map(deployments.flatMap((one) => (one.number > number ? Object.entries(one.previous_images ?? {}) : [])));
+}

@@ -1,6 +1,7 @@
 // Reads the files of a commit from git's objects.
 // Guarantees: nothing is checked out, so no hook, filter or attribute of the repository has an effect, and no symlink leads to the machine.
 import { isUtf8 } from 'node:buffer';
+import { buffer } from 'node:stream/consumers';
 import tar, { type Header } from 'tar-stream';
 import { PartReader } from '#agent/core/part-reader.ts';
 import { archiveRoot, singleFile } from '#api/agent-protocol.ts';
@@ -41,7 +42,7 @@ class Blobs {
   /** Throws `too_large` if all calls together read more than one answer may have. */
   async whole(entry: TreeEntry): Promise<Buffer> {
     if ((this.#left -= entry.size) < 0) throw tooLarge('the files have', mostContent);
-    return Buffer.concat(await Array.fromAsync(this.chunks(entry)));
+    return buffer(this.chunks(entry));
   }
 
   readonly targetOf = async (link: TreeEntry): Promise<string> => {
@@ -83,6 +84,8 @@ export class CommitFiles {
     using blobs = new Blobs(this.#place);
     const found: Record<string, RepositoryFile> = {};
     for (const path of paths) {
+      // Thousands of paths through long symlinks must not block the agent.
+      await new Promise(setImmediate);
       const entry = await this.#find(path, blobs);
       if (!entry || entry.kind === 'symlink') continue;
       const content = entry.kind === 'file' && entry.size <= largestSecretBytes && (await blobs.whole(entry));

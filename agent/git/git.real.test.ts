@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
-import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { after, afterEach, before, test } from 'node:test';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
@@ -55,7 +55,7 @@ async function pushed(name: string, files: Record<string, GitFile>) {
 async function unpacked(archive: AsyncIterable<Uint8Array>): Promise<string> {
   const directory = `${scratch.dir}/${randomBytes(4).toString('hex')}`;
   mkdirSync(directory);
-  await runProgram('tar', ['--extract', '--directory', directory], { input: Buffer.concat(await Readable.from(archive).toArray()) });
+  await runProgram('tar', ['--extract', '--directory', directory], { input: await buffer(archive) });
   return directory;
 }
 
@@ -136,7 +136,7 @@ test('a ref is a branch or else a tag, a force-push moves it, and an earlier com
   await assert.rejects(repository.readTexts('a'.repeat(40), ['a']), { code: 'not_found' });
 });
 
-test('a refused token, a missing repository, a server that is down and an unknown CA are told apart', async (t) => {
+test('a refused token, a missing repository, a server that is down and an unknown CA have different errors', async (t) => {
   await git.push('private', { a: '1' });
   for (const remote of [{ url: git.httpsUrl('private') }, { ...remoteOf('private'), token: 'revoked' }, remoteOf('missing')])
     await assert.rejects(at(remote).resolve(), { code: 'git_denied' });
@@ -317,7 +317,7 @@ test('the agent itself refuses options and transport helpers in a URL, a ref or 
     { type: 'resolve', remote: { ...remoteOf('shop'), host_key: `${git.hostKey}\n* ${git.hostKey}` } },
   ] as const;
   for (const request of requests)
-    await assert.rejects(Array.fromAsync(agents.git('n', 'shop', request, context.signal)), { code: 'invalid_argument' });
+    await assert.rejects(buffer(agents.git('n', 'shop', request, context.signal)), { code: 'invalid_argument' });
 });
 
 test('git has no privileges, sees no other file, resolves only its server, and reads without a network', async () => {

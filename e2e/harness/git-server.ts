@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { runProgram } from '#platform/system/exec.ts';
 import { OpensslWorkshop } from './openssl.ts';
 import { startsRealPart } from './real-parts.ts';
-import { createScratch, freePort, startProgram, waitFor } from './scratch.ts';
+import { createScratch, freePort, type Scratch, startProgram, waitFor } from './scratch.ts';
 
 export type GitFile = string | Buffer | { symlink: string } | { executable: string } | { submodule: string };
 
@@ -89,26 +89,8 @@ async function serveGit(root: string, request: IncomingMessage, response: Server
   response.writeHead(Number.parseInt(status, 10), others).end(output.subarray(end + 4));
 }
 
-/** `names`: more host names for its certificate. */
-export async function startGitServer(address: string, names: readonly string[] = []): Promise<GitServer> {
-  startsRealPart('git');
-  const scratch = await createScratch('git-server');
+async function startSshd(scratch: Scratch, address: string) {
   const file = (name: string): string => join(scratch.dir, name);
-  const workshop = new OpensslWorkshop();
-  const ca = workshop.certificate(undefined, { subject: '/CN=CA of a git server', extensions: ['basicConstraints = critical,CA:TRUE'] });
-  const own = workshop.certificate(ca, { extensions: [`subjectAltName = IP:${address}${names.map((name) => `,DNS:${name}`).join('')}`] });
-  workshop.close();
-  writeFileSync(file('ca.pem'), ca.certPem, { mode: 0o644 });
-
-  const https = createServer({ cert: own.certPem, key: own.keyPem }, (request, response) => {
-    if (server.intercept?.(request, response)) return;
-    const login = Buffer.from(request.headers.authorization?.replace('Basic ', '') ?? '', 'base64').toString();
-    if (request.url?.startsWith('/public') || login.endsWith(`:${server.token}`)) void serveGit(scratch.dir, request, response);
-    else response.writeHead(401, { 'www-authenticate': 'Basic realm="git"' }).end();
-  });
-  await once(https.listen(0, address), 'listening');
-  scratch.onClose(() => https.close().closeAllConnections());
-
   let keys = 0;
   const newKey = async () => {
     const path = file(`key-${keys++}`);
@@ -134,6 +116,30 @@ export async function startGitServer(address: string, names: readonly string[] =
   const args = ['-D', '-e', '-f', file('sshd_config')];
   const sshd = startProgram(scratch, { name: 'sshd', command: '/usr/sbin/sshd', args, logFile: file('sshd.log') });
   await waitFor('sshd to listen', async () => sshd.log().includes('Server listening'));
+  return { hostKey: host.publicKey, newKey, sshPort };
+}
+
+/** `names`: more host names for its certificate. */
+export async function startGitServer(address: string, names: readonly string[] = []): Promise<GitServer> {
+  startsRealPart('git');
+  const scratch = await createScratch('git-server');
+  const file = (name: string): string => join(scratch.dir, name);
+  const workshop = new OpensslWorkshop();
+  const ca = workshop.certificate(undefined, { subject: '/CN=CA of a git server', extensions: ['basicConstraints = critical,CA:TRUE'] });
+  const own = workshop.certificate(ca, { extensions: [`subjectAltName = IP:${address}${names.map((name) => `,DNS:${name}`).join('')}`] });
+  workshop.close();
+  writeFileSync(file('ca.pem'), ca.certPem, { mode: 0o644 });
+
+  const https = createServer({ cert: own.certPem, key: own.keyPem }, (request, response) => {
+    if (server.intercept?.(request, response)) return;
+    const login = Buffer.from(request.headers.authorization?.replace('Basic ', '') ?? '', 'base64').toString();
+    if (request.url?.startsWith('/public') || login.endsWith(`:${server.token}`)) void serveGit(scratch.dir, request, response);
+    else response.writeHead(401, { 'www-authenticate': 'Basic realm="git"' }).end();
+  });
+  await once(https.listen(0, address), 'listening');
+  scratch.onClose(() => https.close().closeAllConnections());
+
+  const { hostKey, newKey, sshPort } = await startSshd(scratch, address);
 
   const git: GitServer['git'] = async (name, given, input = '') =>
     (await runProgram('git', ['--git-dir', file(`${name}.git`), ...given], { env, input })).trim();
@@ -143,7 +149,7 @@ export async function startGitServer(address: string, names: readonly string[] =
     caFile: file('ca.pem'),
     caPem: ca.certPem,
     token: 'token-of-the-git-server',
-    hostKey: host.publicKey,
+    hostKey,
     intercept: undefined,
     httpsUrl: (name) => `https://${address}:${(https.address() as AddressInfo).port}/${name}.git`,
     sshUrl: (name) => `ssh://root@${address}:${sshPort}${file(`${name}.git`)}`,

@@ -61,7 +61,7 @@ export function parseGitRequest(text: string): GitRequest {
     resolve: ref === undefined || isRef(ref),
     describe: isCommitId(commit),
     files: isCommitId(commit) && isTexts(paths, 2000),
-    texts: isCommitId(commit) && isTexts(patterns, 20),
+    texts: isCommitId(commit) && isTexts(patterns, 20) && String(patterns).length <= 2000,
     archive: isCommitId(commit) && isText(path),
     volumes: isTexts(images, 100),
   };

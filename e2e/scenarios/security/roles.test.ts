@@ -47,6 +47,7 @@ before(async () => {
     addressesOf: async () => [],
     sidecarOf: () => ({ services: async () => [], countedCalls: async () => undefined }),
     images: { ...noFunctions.images, keep: async () => true },
+    repositories: { ...noFunctions.repositories, admit: async () => undefined },
     archives: { ...noFunctions.archives, find: async () => undefined },
     volumes: {
       has: async () => true,

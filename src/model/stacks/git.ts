@@ -34,12 +34,17 @@ const defaultPorts = { https: 443, http: 80, ssh: 22 };
 const login = String.raw`(?:(?<user>\w[\w.+-]*)@)?(?<host>[a-z0-9][a-z0-9.-]*|\[[0-9a-f:.]+\])`;
 const withScheme = new RegExp(String.raw`^(?<scheme>https?|ssh)://${login}(?::(?<port>\d{1,5}))?(?<path>/[\w.~/+@%-]*)$`, 'i');
 const likeScp = new RegExp(String.raw`^${login}:(?!//)(?<path>[\w.~/][\w.~/+@-]*)$`, 'i');
+/** Records and messages show a URL. Tokens of GitHub, GitLab and Gitea also work in place of the user. */
+const withCredential = /^\w+:\/\/([^/@]*:[^/@]*|(gh[pousr]_|github_pat_|glpat-)[^/@]*|[0-9a-f]{40})@/;
+const longestUrl = 1024;
 
 /** Parses the URL of a repository. Throws `invalid_argument`, without the text: it may have a password. */
 export function parseGitUrl(text: string): GitUrl {
-  if (/^\w+:\/\/[^/@]*:[^/@]*@/.test(text))
-    throw new PhotonError('invalid_argument', 'the URL of the repository has a password', { next: 'Remove it, and give it as the token' });
-  const parts = text.length <= 1024 ? (withScheme.exec(text) ?? likeScp.exec(text))?.groups : undefined;
+  if (withCredential.test(text.slice(0, longestUrl)))
+    throw new PhotonError('invalid_argument', 'the URL of the repository has a password or a token', {
+      next: 'Remove it from the URL, and give it as the token',
+    });
+  const parts = text.length <= longestUrl ? (withScheme.exec(text) ?? likeScp.exec(text))?.groups : undefined;
   const { host: given = '', path = '', port: named, scheme: written, user } = parts ?? {};
   const scheme = (written?.toLowerCase() ?? 'ssh') as GitUrl['scheme'];
   // It has one spelling for `127.1`, `0x7f000001` and the like.

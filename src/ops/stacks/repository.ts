@@ -182,7 +182,8 @@ export class Repository {
   }
 
   async #ask(question: GitQuestion): Promise<Record<string, unknown>> {
-    const chunks = await Array.fromAsync(this.#stream(question, 2 * mostContent));
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of this.#stream(question, 2 * mostContent)) chunks.push(chunk);
     const answer = parseJsonObject(Buffer.concat(chunks).toString());
     if (!answer) throw this.#invalid();
     return answer;

@@ -21,7 +21,9 @@ export type GitTree = ReadonlyMap<string, TreeEntry>;
 const mostEntries = 100_000;
 const mostBytes = 2 ** 30;
 /** As on Linux. */
-const [mostLinks, longestPath] = [40, 4095];
+const longestPath = 4095;
+/** Parts of a path and of the targets of its symlinks together. */
+const mostSteps = 256;
 const kinds: Readonly<Record<string, TreeEntry['kind']>> = { '040000': 'directory', '120000': 'symlink', '160000': 'submodule' };
 
 const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
@@ -57,20 +59,21 @@ export async function findEntry(
 ): Promise<TreeEntry | undefined> {
   if (!isWithin(path, repositoryRoot)) return undefined;
   const rest = path.slice(repositoryRoot.length).split('/').reverse();
-  let [at, links] = [tree.get(repositoryRoot), 0];
-  while (at?.kind === 'directory' && rest.length > 0) {
+  let at = tree.get(repositoryRoot);
+  for (let steps = 0; at?.kind === 'directory' && rest.length > 0; steps++) {
+    if (steps + rest.length > mostSteps) return undefined;
     const name = rest.pop() || '.';
     const next = name === '.' ? at : tree.get(name === '..' ? parentOf(at.path) : `${at.path}/${name}`);
     if (next?.kind === 'symlink') {
       const target = await targetOf(next);
-      if (++links > mostLinks || target === '' || target.startsWith('/')) return undefined;
+      if (target === '' || target.startsWith('/')) return undefined;
       rest.push(...target.split('/').reverse());
     } else at = next;
   }
   return rest.length === 0 || at?.kind === 'submodule' ? at : undefined;
 }
 
-/** Checks whether a relative path matches a pattern. The first `*` in each of its parts stands for any characters but a slash. */
+/** Checks whether a relative path matches a pattern. The first `*` in each of its parts matches any characters but a slash. */
 export function matchesPattern(path: string, pattern: string): boolean {
   const [names, parts] = [path.split('/'), pattern.split('/')];
   const matches = (name: string, at: number): boolean => {

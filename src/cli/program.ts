@@ -77,6 +77,8 @@ import { openLearnedEndpoints } from '#cli/core/learned-endpoints.ts';
 import { directOperations } from '#cli/core/operations.ts';
 import { storeInspector } from '#cli/core/store-inspector.ts';
 import { explainRefusal } from '#cli/core/connection-diagnosis.ts';
+import { addAppCommands } from '#cli/catalogs/app.ts';
+import { addCatalogCommands } from '#cli/catalogs/catalog.ts';
 import { addDevCommand } from '#cli/dev/command.ts';
 import { readKeys } from '#cli/backups/target.ts';
 import { showWait } from './output/wait.ts';
@@ -329,6 +331,8 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addClusterCommands(program, host.env, host.stdin);
   addComposeCommands(program, host);
   addStackCommands(program, host);
+  addCatalogCommands(program);
+  addAppCommands(program);
   addCompletionCommands(program, {
     ...host,
     open: (flags) => openStore(flags, host),

@@ -38,6 +38,8 @@ export interface ComposeBundle {
   built?: Record<string, string>;
   /** Small mounted directories, by absolute path: tar archives in base64, as `LocalDirectories` reads them. */
   archives?: Record<string, string>;
+  /** Of an app: the texts as its template gave them, by absolute path. An update finds the user's changes by them. Its mounts are packed from `files`. */
+  template_files?: Record<string, string>;
 }
 
 /** The machine that has the compose files. */
@@ -162,6 +164,7 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   files: [isMapOf(isFile), '{kind, text, base64, mode, owner} by path, with at most 256 KiB of text and 500 KiB in base64'],
   machine_id: [(value) => value === undefined || isText(value), 'a text'],
   built: [(value = {}) => isMapOf((id) => isText(id) && isImageId(id))(value), 'ids of images by name'],
+  template_files: [(value = {}) => isMapOf(isText)(value), 'texts by path'],
   archives: [(value = {}) => isMapOf(isText)(value), 'archives in base64 by path'],
   image_volumes: [(value = {}) => isMapOf(isTexts)(value), 'a list of paths by image'],
 };

@@ -84,6 +84,11 @@ export { compareDeployments, exportStack, stackHistory } from './stacks/history.
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 export { editStack, readStackFile, rollbackStack, setStackVariables } from './stacks/redeploy.ts';
 export { readStackVariables } from './stacks/variables.ts';
+export { stackUrls } from './stacks/urls.ts';
+
+// Catalogues
+export { deployApp, diffApp, showApp } from './catalogs/apps.ts';
+export { addCatalog, listCatalogs, removeCatalog, searchApps, updateCatalog } from './catalogs/catalogs.ts';
 
 // Databases
 export { startDatabaseRestore } from './databases/restore.ts';

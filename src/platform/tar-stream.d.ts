@@ -12,6 +12,7 @@ declare module 'tar-stream' {
   }
 
   export interface Pack extends Readable {
+    entry(header: Header, content: Buffer): void;
     entry(header: Header, done?: (error?: Error) => void): Writable;
     finalize(): void;
   }

@@ -330,6 +330,7 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
     VARIABLES: (r) => r.variables?.names.join(',') ?? '-',
   },
   takeover: { STACK: 'stack', NODE: 'node_id', PHASE: 'phase', REASON: (r) => r.message ?? r.return_problem ?? r.problem ?? '' },
+  catalog: { NAME: 'name', URL: 'url' },
   'alert-channel': { NAME: 'name', HOST: 'host' },
   'alert-state': { NAME: 'name', OPEN: (r) => String(r.open.length) },
   move: { SERVICE: 'service', ID: 'move_id', FROM: 'from', TO: 'to', PHASE: (r) => r.phase ?? 'pending' },

@@ -12,7 +12,7 @@ import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from '
 export function printStackEvent(terminal: Terminal, event: StackEvent): void {
   switch (event.type) {
     case 'finding':
-      return terminal.err(`${describeFinding(event)}\n`);
+      return terminal.err(`${visible(describeFinding(event))}\n`);
     case 'warning':
       return terminal.err(`${visible(event.message)}\n`);
     case 'note':

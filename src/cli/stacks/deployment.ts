@@ -1,12 +1,11 @@
 // Shows a deployment of a stack: its plan, the question for a grant, and the wait for its services.
 import { exitCodes } from '#model/core/errors.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import type { DeployInput } from '#ops/stacks/deploy.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import type { Context } from '#cli/core/context.ts';
-import type { Ports } from '#cli/core/operations.ts';
+import type { Operations } from '#cli/core/operations.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { type ConsentFlags, withConsent } from '#cli/output/host-access.ts';
 import { follow, printResult, progressContext } from '#cli/output/result.ts';
@@ -14,9 +13,9 @@ import { followCompose, printPublished, printStackEvent } from '#cli/output/stac
 import { exitCodeOf, finishDryRun, printPreview } from '#cli/output/written.ts';
 
 /** Prints what a deployment would change, and returns the exit code. */
-export async function preview(context: Context, input: DeployInput, ports: Ports): Promise<number> {
+export async function preview(context: Context, diff: ReturnType<Operations['diffStack']>): Promise<number> {
   const { terminal } = progressContext(context);
-  const result = await followCompose(terminal, context.ops.diffStack(input, ports));
+  const result = await followCompose(terminal, diff);
   if (!result) return exitCodes.invalid;
   printPreview(context, result);
   for (const message of result.warnings) printStackEvent(terminal, { type: 'warning', message });

@@ -113,7 +113,7 @@ function addDeploy(stacks: Command, env: Environment): void {
         const directory = dirname(resolve(bundle.directory, bundle.names[0] ?? ''));
         const origin = { type: 'files', machine: hostname(), directory } as const;
         const input = { stack, origin, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn, takeOver };
-        if (dryRun) return preview(context, input, { directories });
+        if (dryRun) return preview(context, context.ops.diffStack(input, { directories }));
         const ports = { directories, findImage: docker.find };
         const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
         return deploy(context, stack, run, {

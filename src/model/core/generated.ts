@@ -538,6 +538,7 @@ export interface Records {
   Backup?: Backup;
   CertificateAuthorities?: CertificateAuthorities;
   CallTarget?: CallTarget;
+  Catalog?: Catalog;
   CertificateBinding?: CertificateBinding;
   ClientCertificate?: ClientCertificate;
   ClusterMeta?: ClusterMeta;
@@ -2505,6 +2506,43 @@ export interface Traffic {
    * Protocol grpc only: send the caller's identity to the app in x-photoncloud-peer, which makes each call more expensive. HTTP services always get it.
    */
   peer_id?: boolean;
+}
+/**
+ * A git repository with templates of apps: key `catalogs/{name}`. `photoncloud-ctl catalog add` writes it. The store has none of its templates.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Catalog".
+ */
+export interface Catalog {
+  name: DnsLabel;
+  /**
+   * URL of the repository.
+   */
+  url: string;
+  /**
+   * The branch or tag that `catalog update` reads; absent: the default branch.
+   */
+  ref?: string;
+  /**
+   * The commit from which templates are read.
+   */
+  commit: string;
+  /**
+   * Number of its templates.
+   */
+  templates: number;
+  /**
+   * The title in its licence file; absent if it has none.
+   */
+  license?: string;
+  /**
+   * The copyright notice in that file.
+   */
+  copyright?: string;
+  /**
+   * When the commit was chosen.
+   */
+  updated_at: string;
 }
 /**
  * The latest certificate of a service or node: key `mtls/certs/services/{service}` or `mtls/certs/nodes/{node_id}`. Contains no key and no PEM.
@@ -6914,7 +6952,46 @@ export interface Stack {
   /**
    * Where its files come from. Absent: from the machine of each `stack deploy`.
    */
-  source?: {};
+  source?: {
+    /**
+     * The template of a catalogue. `app install` sets it.
+     */
+    template?: {
+      /**
+       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       */
+      catalog: string;
+      /**
+       * Its name.
+       */
+      name: string;
+      /**
+       * The commit of the catalogue that was deployed.
+       */
+      commit: string;
+      /**
+       * As `--host`.
+       *
+       * @maxItems 32
+       *
+       * Items: A host name of the app.
+       */
+      hosts: {
+        /**
+         * A host name, lower case.
+         */
+        host: string;
+        /**
+         * The service, as the compose file names it.
+         */
+        service?: string;
+        /**
+         * A TCP port.
+         */
+        port?: number;
+      }[];
+    };
+  };
   backup?: BackupSettings2;
   /**
    * The environment variables that are set in the cluster.

@@ -58,6 +58,7 @@ export interface RecordByKind {
   'secret-value': t.SecretValue;
   'master-keys': t.MasterKeys;
   'api-request': t.ApiRequest;
+  catalog: t.Catalog;
   'alert-channel': t.AlertChannel;
   'alert-state': t.AlertState;
 }
@@ -149,6 +150,7 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   'audit-record': { title: 'AuditRecord', root: 'deployer', path: 'audit/{writer}/{seq}' },
   'audit-head': { title: 'AuditHead', root: 'deployer', path: 'audit-heads/{writer}' },
   'master-keys': { title: 'MasterKeys', path: 'master-keys' },
+  catalog: { title: 'Catalog', path: 'catalogs/{name}', aliases: ['catalogs'] },
   'alert-channel': { title: 'AlertChannel', path: 'alerts/channels/{name}' },
   'alert-state': { title: 'AlertState', path: 'alerts/state/{name}' },
   secret: { title: 'Secret', path: 'secrets/{scope}/{name}', aliases: ['secrets'] },

@@ -11,6 +11,7 @@ export { default as backup_request } from '#schemas/backup-request.json' with { 
 export { default as backup_target } from '#schemas/backup-target.json' with { type: 'json' };
 export { default as ca } from '#schemas/ca.json' with { type: 'json' };
 export { default as call_target } from '#schemas/call-target.json' with { type: 'json' };
+export { default as catalog } from '#schemas/catalog.json' with { type: 'json' };
 export { default as certificate_binding } from '#schemas/certificate-binding.json' with { type: 'json' };
 export { default as client_certificate } from '#schemas/client-certificate.json' with { type: 'json' };
 export { default as cluster_meta } from '#schemas/cluster-meta.json' with { type: 'json' };

@@ -20,6 +20,7 @@ import { isWithin } from '#model/core/path.ts';
 import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/paths.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { recordsIn } from '#plan/core/entries.ts';
+import { archiveOf } from './text-archives.ts';
 
 /** The directories and files of the machine with the compose files, by absolute path. */
 export interface LocalDirectories {
@@ -39,19 +40,25 @@ export interface StackContext extends AgentsContext, SecretsContext {
 }
 
 /** Returns the directories of a bundle, and for all others those of `local`. */
-export function withArchives(local: LocalDirectories, { archives = {} }: ComposeBundle): LocalDirectories {
-  const bytesOf = (path: string) => (Object.hasOwn(archives, path) ? Buffer.from(archives[path] ?? '', 'base64') : undefined);
+export function withArchives(
+  local: LocalDirectories,
+  { archives = {}, files, template_files: ofTemplate }: ComposeBundle,
+): LocalDirectories {
+  // From its texts, so that an edit of one counts. The depth limits how many archives have the same text.
+  const isOfTexts = (path: string): boolean => ofTemplate !== undefined && Object.hasOwn(files, path) && path.split('/').length < 16;
+  const bytesOf = async (path: string) =>
+    isOfTexts(path) ? archiveOf(files, path) : Object.hasOwn(archives, path) ? Buffer.from(archives[path] ?? '', 'base64') : undefined;
   return {
     measure: async (path) => {
-      const bytes = bytesOf(path);
+      const bytes = await bytesOf(path);
       return bytes ? { sha256: sha256Hex(bytes), bytes: bytes.length } : local.measure(path);
     },
     async *read(path) {
-      const bytes = bytesOf(path);
+      const bytes = await bytesOf(path);
       yield* bytes ? [bytes] : local.read(path);
     },
     isMissing: (path) => local.isMissing(path),
-    writers: async (path) => (Object.hasOwn(archives, path) ? [] : local.writers(path)),
+    writers: async (path) => (isOfTexts(path) || Object.hasOwn(archives, path) ? [] : local.writers(path)),
   };
 }
 

@@ -42,7 +42,7 @@ export class MemoryGit {
     for (const [name, text] of Object.entries(this.#commitOf(request).files)) {
       const path = `${repositoryRoot}/${name}`;
       const rest = path === request.path ? singleFile : path.startsWith(`${request.path}/`) && path.slice(request.path.length + 1);
-      if (rest) archive.entry({ ...header, name: `${archiveRoot}/${rest}`, type: 'file', size: Buffer.byteLength(text) }).end(text);
+      if (rest) archive.entry({ ...header, name: `${archiveRoot}/${rest}`, type: 'file' }, Buffer.from(text));
     }
     archive.finalize();
     yield* archive;

@@ -123,6 +123,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     changeRefusal: (scope, after) => (!after || hasStacksOf(scope, after) ? undefined : 'it would change records outside your stacks'),
   },
   'backup-target': ofAll,
+  catalog: ofAll,
   grant: ofService,
   'service-status': ofService,
   'call-target': ofService,

@@ -1,0 +1,51 @@
+// Measures how many templates of a catalogue `app install --dry-run --allow-host-access` accepts, on a simulated cluster. Starts nothing,
+// and asks no registry. A required variable gets a value, as from a user.
+import { execFileSync } from 'node:child_process';
+import { asPhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { describeFinding } from '#compose/file/findings.ts';
+import { diffApp, showApp } from '#ops/catalogs/apps.ts';
+import { addCatalog, searchApps } from '#ops/catalogs/catalogs.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { opContext, putAs } from '#ops/testing/context.ts';
+import { noDirectories } from '#ops/testing/directories.ts';
+import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
+
+const [repository, ...names] = process.argv.slice(2);
+if (repository === undefined) {
+  console.error('Usage: node bench/catalog.ts CLONE [APP…]');
+  process.exit(2);
+}
+const run = (...args: string[]): string => execFileSync('git', ['-C', repository, ...args], { encoding: 'utf8' });
+const paths = run('ls-tree', '-r', '--name-only', 'HEAD', 'blueprints').split('\n');
+const texts = paths.filter((path) => /\.(json|toml|yml)$/.test(path)).map((path) => [path, run('show', `HEAD:${path}`)] as const);
+
+const [git, url] = [new MemoryGit(), 'https://git.example.org/templates'];
+git.push(url, Object.fromEntries(texts));
+const context = { ...opContext(), directories: noDirectories, openAgents: new MemoryAgents({ n1: { git } }).openAgents };
+await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+await putBuilder(context, 'n1');
+await addCatalog(context, { url });
+
+const apps = (await searchApps(context, {})).filter(({ name }) => names.length === 0 || names.includes(name));
+const counts = { accepted: 0, 'of these with host access': 0, 'with a required variable': 0, 'with a public password': 0 };
+for (const { name: template } of apps) {
+  const refused: string[] = [];
+  try {
+    const { fixed, missing, stack } = await showApp(context, { template });
+    const variables = Object.fromEntries(missing.flatMap((one) => (one.is_required ? [[one.name, 'answer']] : [])));
+    const events = diffApp(context, { stack, template, variables, hosts: [{ host: `${stack}.example.org` }] });
+    let next = await events.next();
+    for (; !next.done; next = await events.next())
+      if (next.value.type === 'finding' && next.value.effect === 'refused') refused.push(describeFinding(next.value));
+    if (next.value.refusal) throw new Error(next.value.refusal.message);
+    counts.accepted++;
+    counts['of these with host access'] += Number(next.value.host_access.length > 0);
+    counts['with a required variable'] += Number(Object.keys(variables).length > 0);
+    counts['with a public password'] += Number(fixed.length > 0);
+  } catch (thrown) {
+    console.log(`${template}: ${refused[0] ?? asPhotonError(thrown).message}`);
+  }
+}
+console.log(`\n${apps.length} templates at ${run('rev-parse', '--short=12', 'HEAD').trim()}`);
+for (const [what, number] of Object.entries(counts)) console.log(`  ${what}: ${number} (${((100 * number) / apps.length).toFixed(1)} %)`);

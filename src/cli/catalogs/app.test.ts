@@ -1,0 +1,162 @@
+// Catalogues and their apps in a simulated store, with a builder in memory.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { deployStack } from '#ops/stacks/deploy.ts';
+import { readContent, readStackRecord, readVariables } from '#ops/stacks/record.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { collect, putAs, settle } from '#ops/testing/context.ts';
+import { noDirectories } from '#ops/testing/directories.ts';
+import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
+import { catalogFiles } from '#ops/testing/templates.ts';
+
+const url = 'https://git.example.org/ada/apps';
+/** No controller runs, so each wait times out. */
+const timedOut = 3;
+
+async function cluster(answers?: string[]) {
+  const git = new MemoryGit();
+  const agents = new MemoryAgents({ n1: { git } });
+  const context = testContext({ openAgents: agents.openAgents });
+  const asked: string[] = [];
+  if (answers) context.terminal.ask = async (question) => (asked.push(question), answers.shift() ?? assert.fail(question));
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z' });
+  await putBuilder(context, 'n1');
+  git.push(url, catalogFiles());
+  await ctl(context, 'catalog', 'add', url);
+  return { context, git, agents, asked };
+}
+
+const app = (context: TestContext, ...args: string[]): Promise<number> => settle(context, ctl(context, 'app', ...args, '--wait=1s'));
+const variablesOf = async (context: TestContext, stack: string) => readVariables(context, await readStackRecord(context, stack));
+const imageOf = async (context: TestContext) => (await readRecord(context, 'service', ['notes-web']))?.run?.image;
+
+/** Deploys the last files again with a change, as `stack edit` does. */
+async function edit(context: TestContext, change: (text: string) => string, more = {}): Promise<void> {
+  const { bundle } = (await readContent(context, (await readStackRecord(context, 'notes')) ?? assert.fail())).content;
+  const path = '/template/code/docker-compose.yml';
+  const files = { ...bundle.files, [path]: { kind: 'file' as const, text: change(bundle.files[path]?.text ?? '') } };
+  await collect(deployStack({ ...context, directories: noDirectories }, { stack: 'notes', bundle: { ...bundle, files, ...more } }));
+}
+
+test('a catalogue names its owner and licence, and its texts cannot control the terminal', async () => {
+  const { context, git } = await cluster();
+  const { printed } = context;
+  assert.match(printed.out, /catalog\/ada-apps added: 2 apps from https:\S+ at \w{12} \(Harbour Licence, Copyright \(c\) 2026 Ada\)/);
+  await ctl(context, 'app', 'search', 'NOTES');
+  assert.match(printed.out, /\nnotes +ada-apps +1.0 +Keeps short texts\nwatcher /);
+  await ctl(context, 'app', 'show', 'watcher');
+  assert.match(printed.out, /asks for:\n {2}TOKEN \(required\)\n/);
+  await ctl(context, 'app', 'show', 'notes');
+  assert.match(printed.out, /routes:\n {2}HOST → web:8080\n {2}admin.HOST → web:8081\n/);
+  git.push(url, { ...catalogFiles(), 'blueprints/notes/docker-compose.yml': 'services: { web: { image: web, volumes: ["a\\e[2J:/a"] } }' });
+  await ctl(context, 'catalog', 'update');
+  await ctl(context, 'app', 'show', 'notes');
+  assert.equal(await app(context, 'install', 'notes', '--host', 'notes.example.org'), 2);
+  assert.match(printed.err, /the volume a\\u001b\[2J is refused/);
+  assert.ok(!(printed.out + printed.err).includes('\u001b'));
+});
+
+test('a repository without templates is not added, and a name is never ambiguous', async () => {
+  const { context, git } = await cluster();
+  git.push(`${url}2`, { README: '' });
+  await assert.rejects(ctl(context, 'catalog', 'add', `${url}2`), { code: 'invalid_argument', message: /has no templates/ });
+  git.push(`${url}2`, catalogFiles());
+  await assert.rejects(ctl(context, 'catalog', 'add', `${url}2`, '--name', 'ada-apps'), { code: 'conflict' });
+  await ctl(context, 'catalog', 'add', `${url}2`);
+  await assert.rejects(ctl(context, 'app', 'show', 'notes'), { next: 'Name one: ada-apps/notes, ada-apps2/notes' });
+  assert.equal(await ctl(context, 'app', 'show', 'ada-apps2/notes'), 0);
+  for (const name of ['*', 'ada-apps/../notes', 'other']) await assert.rejects(ctl(context, 'app', 'show', name), { code: 'not_found' });
+});
+
+test('an installation has routes and files, keeps its password out of the store, and replaces no stack', async () => {
+  const { agents, context } = await cluster();
+  await assert.rejects(app(context, 'install', 'notes'), /needs a host name/);
+  await app(context, 'install', 'notes', '--host', 'notes.example.org', '--dry-run');
+  assert.deepEqual([await readRecords(context, 'stack'), await readRecords(context, 'secret', ['notes'])], [[], []]);
+  assert.equal(await app(context, 'install', 'notes', '--host', 'notes.example.org'), timedOut);
+  assert.doesNotMatch(context.printed.out, /is at http/);
+  const service = await readRecord(context, 'service', ['notes-web']);
+  assert.deepEqual(service?.routes, [{ host: 'notes.example.org' }, { host: 'admin.notes.example.org', port: 8081 }]);
+  assert.equal(agents.received.length, 1);
+  const { generated_secret: password = '' } = await variablesOf(context, 'notes');
+  assert.equal(password.length, 24);
+  assert.ok(!JSON.stringify([await context.store.list('photoncloud/'), context.printed]).includes(password));
+  await assert.rejects(app(context, 'install', 'notes', '--host', 'other.example.org'), /the stack notes exists/);
+  await app(context, 'install', 'notes', '--host', 'other.example.org', '--as', 'other');
+  assert.notEqual((await variablesOf(context, 'other'))['generated_secret'], password);
+});
+
+test('an edit of a mounted file is sent, and an app that is installed again has the passwords of its data', async () => {
+  const { agents, context } = await cluster();
+  await app(context, 'install', 'notes', '--host', 'notes.example.org');
+  await collect(context.ops.editStack({ stack: 'notes', basedOn: 1, file: '../files/site/index.html', text: 'mine' }));
+  assert.equal(new Set(agents.received).size, 2);
+  await app(context, 'update', 'notes');
+  assert.equal(new Set(agents.received).size, 2);
+  const variables = await variablesOf(context, 'notes');
+  const volume = {
+    service: 'notes-web',
+    slot: '0',
+    node_id: 'n1',
+    sources: ['notes_data'],
+    created_at: '2026-12-01T00:00:00Z',
+  };
+  await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), volume);
+  await ctl(context, 'stack', 'delete', 'notes', '--force');
+  assert.equal(await app(context, 'install', 'notes', '--host', 'notes.example.org'), timedOut);
+  assert.deepEqual(await variablesOf(context, 'notes'), variables);
+});
+
+test('the command asks for a missing value and for host access, and the grant fits the generated values', async () => {
+  const { asked, context } = await cluster(['t$ken', 'y']);
+  assert.equal(await app(context, 'install', 'watcher'), timedOut);
+  assert.deepEqual(asked, ['TOKEN (required): ', 'Grant this access? [y/N] ']);
+  assert.ok((await readRecord(context, 'grant', ['watcher-watcher']))?.access.includes('read:/var/log'));
+  assert.equal((await variablesOf(context, 'watcher'))['TOKEN'], 't$ken');
+});
+
+test('without a terminal, a missing value or host access writes nothing', async (t) => {
+  const { context } = await cluster();
+  const directory = mkdtempSync(join(tmpdir(), 'photoncloud-app-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'env');
+  await assert.rejects(app(context, 'install', 'watcher'), { code: 'invalid_argument', message: /needs a value for TOKEN/ });
+  writeFileSync(file, 'TOKEN=t$ken');
+  await assert.rejects(app(context, 'install', 'watcher', '--env-file', file), /single quotes/);
+  writeFileSync(file, "TOKEN='t$ken'");
+  await assert.rejects(app(context, 'install', 'watcher', '--env-file', file), /access/);
+  assert.match(context.printed.err, /asks for access to the machine/);
+  assert.deepEqual([await readRecords(context, 'stack'), await readRecords(context, 'service')], [[], []]);
+});
+
+test("an update follows the operator's commit, keeps the password and the user's change, and stops at a conflict", async () => {
+  const { context, git } = await cluster();
+  await app(context, 'install', 'notes', '--host', 'notes.example.org');
+  const variables = await variablesOf(context, 'notes');
+  await edit(context, (text) => `${text}    init: true\n`);
+  git.push(url, catalogFiles({ image: 'notes:2' }));
+  await app(context, 'update', 'notes');
+  assert.deepEqual([await imageOf(context), /It has not changed/.test(context.printed.out)], ['notes:1', true]);
+  await ctl(context, 'catalog', 'update');
+  await app(context, 'update', 'notes');
+  assert.match(context.printed.out, /\n- +image: notes:1\n\+ +image: notes:2\n/);
+  const { routes, run } = (await readRecord(context, 'service', ['notes-web'])) ?? assert.fail();
+  assert.deepEqual([run?.image, run?.init, routes?.length, await variablesOf(context, 'notes')], ['notes:2', true, 2, variables]);
+
+  await edit(context, (text) => text.replace('notes:2', 'notes:2.1'));
+  git.push(url, catalogFiles({ image: 'notes:3' }));
+  await ctl(context, 'catalog', 'update', 'ada-apps');
+  await assert.rejects(app(context, 'update', 'notes'), { code: 'conflict' });
+  assert.equal(await imageOf(context), 'notes:2.1');
+  await app(context, 'update', 'notes', '--prefer', 'template', '--host', 'new.example.org');
+  assert.deepEqual([await imageOf(context), (await context.ops.stackUrls({ stack: 'notes' }))[0]], ['notes:3', 'https://new.example.org']);
+
+  await edit(context, (text) => `${text}# mine\n`, { template_files: undefined });
+  await assert.rejects(app(context, 'update', 'notes'), /came from other files/);
+});

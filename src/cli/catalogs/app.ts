@@ -1,0 +1,138 @@
+// app search|show|install|update: installs the apps of catalogues as stacks.
+import { readFile } from 'node:fs/promises';
+import { type Command, Option } from '@commander-js/extra-typings';
+import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { allowFlag, type GrantFlags, laterFlag } from '#cli/output/host-access.ts';
+import { printTable, printText, progressContext } from '#cli/output/result.ts';
+import { deploy, preview } from '#cli/stacks/deployment.ts';
+import { parseHostFlag } from '#compose/added-routes.ts';
+import { parseEnvFile } from '#compose/file/env-file.ts';
+import { parseDuration } from '#model/core/duration.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { describeTerms, exampleHost } from '#model/stacks/catalogs.ts';
+import type { AppInput, ShownApp } from '#ops/catalogs/apps.ts';
+import { describeHostAccess, escapeInvisible } from '#plan/grants/describe-access.ts';
+import type { Terminal } from '#platform/terminal.ts';
+
+export function addAppCommands(program: Command): void {
+  const group = program.command('app').description('install apps from catalogues');
+  group
+    .command('search [word...]')
+    .description('list the apps whose name, description or tags have these words')
+    .run(async (context, words) => {
+      const apps = await context.ops.searchApps({ words });
+      const short = (text: string): string => (text.length > 80 && context.output !== 'wide' ? `${text.slice(0, 79)}…` : text);
+      printTable(context, apps, ['NAME', 'CATALOG', 'VERSION', 'DESCRIPTION'], (one) => [
+        one.name,
+        one.catalog,
+        one.version,
+        short(one.description),
+      ]);
+    });
+  group
+    .command('show <name>')
+    .description('show what an app runs and asks for, and whose template it is')
+    .option('--files', 'print its compose file and template.toml instead', false)
+    .run(async (context, template, { files }) =>
+      printText(context, await context.ops.showApp({ template }), (shown) => {
+        const lines = files
+          ? `# docker-compose.yml\n${shown.files.compose}\n# template.toml\n${shown.files.toml}`.split(/\r?\n/)
+          : describe(shown);
+        return lines.map((line) => `${escapeInvisible(line)}\n`).join('');
+      }),
+    );
+  withOptions(group.command('install <name>').description('install an app as a stack, wait for it, and print its URL'))
+    .option('--as <stack>', 'name of the stack (default: that of the app)')
+    .run(async (context, name, { as, ...flags }) => {
+      const given = await inputOf(flags);
+      const shown = await context.ops.showApp({ template: name });
+      const input = { ...given, stack: as ?? shown.stack, template: `${shown.app.catalog}/${shown.app.name}` };
+      return run(context, { ...input, ...(await ask(context.terminal, shown, given)) }, flags);
+    });
+  withOptions(group.command('update <stack>').description("show and deploy the changes of an app's template, and keep your own"))
+    .addOption(new Option('--prefer <side>', 'whose lines count if both have changed them').choices(['own', 'template'] as const))
+    .option('--prune', 'delete services that the template no longer has', false)
+    .run(async (context, stack, { prefer, prune, ...flags }) => run(context, { ...(await inputOf(flags)), stack, prefer, prune }, flags));
+}
+
+function withOptions(command: Command<[string]>) {
+  return command
+    .option('--host <host>', 'host name of the app; HOST=SERVICE:PORT gives one of its ports another; may be given more than once', collect)
+    .option('--env-file <file>', "environment variables that replace the template's, as lines NAME=VALUE")
+    .option('--dry-run', 'show the changes without writing them', false)
+    .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
+    .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
+    .option('--ignore-data-on <node>', 'deploy without the existing data on this node; may be given more than once', collect)
+    .addOption(allowFlag())
+    .addOption(laterFlag())
+    .addOption(waitFlag());
+}
+
+type Answers = Pick<AppInput, 'hosts' | 'variables'>;
+type Flags = ReturnType<ReturnType<typeof withOptions>['opts']>;
+
+async function inputOf({ dataOn, envFile, host, ignoreDataOn, keepImages, laterRevisions }: Flags): Promise<Omit<AppInput, 'stack'>> {
+  const unreadable = ({ message }: Error): never => {
+    throw new PhotonError('invalid_argument', `could not read --env-file: ${message}`);
+  };
+  const text = envFile === undefined ? '' : await readFile(envFile, 'utf8').catch(unreadable);
+  // A password with a dollar sign must not lose its end unnoticed.
+  const missing = (): never => unreadable(new Error('a value has a dollar sign; put it in single quotes'));
+  const variables = Object.fromEntries(parseEnvFile(text, { variables: new Map(), refuse: () => undefined, missing }));
+  return { dataOn, ignoreDataOn, keepImages, laterRevisions, hosts: host?.map(parseHostFlag), variables };
+}
+
+/** Asks for the host name and the variables that the flags lack. Without a terminal, the operation names them. */
+async function ask(terminal: Terminal, { fixed, missing, routes }: ShownApp, { hosts, variables: given }: Answers): Promise<Answers> {
+  const variables = { ...given };
+  if (!terminal.ask) return {};
+  const needsHost = hosts === undefined && routes.length > 0;
+  const named = needsHost ? [parseHostFlag((await terminal.ask('host name of the app: ')).trim())] : hosts;
+  const questions = [
+    ...missing.map(({ is_required: isRequired, name }) => ({ name, hint: isRequired ? 'required' : 'may stay empty' })),
+    ...fixed.map((name) => ({ name, hint: "empty: the template's, which is public" })),
+  ];
+  for (const { hint, name } of questions.filter((one) => !Object.hasOwn(variables, one.name))) {
+    const value = await terminal.ask(`${name} (${hint}): `, true);
+    if (value !== '') variables[name] = value;
+  }
+  return { hosts: named, variables };
+}
+
+async function run(
+  context: Context,
+  given: AppInput,
+  { allowHostAccess, dryRun, laterRevisions, wait }: Flags & GrantFlags,
+): Promise<number> {
+  const input = { ...given, seed: context.random.hex(32) };
+  if (dryRun) return preview(context, context.ops.diffApp(input));
+  const timeoutMs = wait ?? parseDuration(defaultWait, '--wait');
+  const { stack } = input;
+  const code = await deploy(context, stack, (consent) => context.ops.deployApp({ ...input, ...consent }), {
+    allowHostAccess,
+    laterRevisions,
+    timeoutMs,
+  });
+  if (code !== exitCodes.done) return code;
+  for (const url of await context.ops.stackUrls({ stack })) progressContext(context).terminal.out(`${stack} is at ${url}\n`);
+  return code;
+}
+
+function describe({ access, app, catalog, fixed, generated, images, missing, refused, routes }: ShownApp): string[] {
+  const sections = {
+    links: app.links,
+    template: [describeTerms(catalog, true)],
+    images,
+    routes: routes.map(({ host, path = '', port, service }) => `${host.replace(exampleHost, 'HOST')}${path} → ${service}:${port}`),
+    'generated values': generated,
+    'asks for': missing.map(({ is_required: isRequired, name }) => (isRequired ? `${name} (required)` : name)),
+    'public passwords': fixed,
+    'host access': access.flatMap((one) => one.access.map((what) => `${one.service}: ${describeHostAccess(what)}`)),
+    refused,
+  };
+  const lines = Object.entries(sections).flatMap(([title, items]) =>
+    items.length > 0 ? [`${title}:`, ...items.map((one) => `  ${one}`)] : [],
+  );
+  return [`${app.name} ${app.version}`, app.description, ...lines];
+}

@@ -1,0 +1,178 @@
+import assert from 'node:assert/strict';
+import { createHmac } from 'node:crypto';
+import { test } from 'node:test';
+import { convertPacked } from '#compose/bundle.ts';
+import { type Rendered, type RenderInput, renderTemplate } from './render.ts';
+
+const host = 'notes.example.org';
+const web = 'services:\n  web:\n    image: web:1\n    env_file: .env\n';
+const domain = (at: string, port = 80, service = 'web'): string =>
+  `[[config.domains]]\nserviceName = "${service}"\nport = ${port}\nhost = "${at}"\n`;
+
+function render(toml: string, compose = web, more: Partial<RenderInput> = {}): Rendered {
+  const input = { stack: 'notes', hosts: [{ host }], acme: undefined, seed: 'a'.repeat(32), nowMs: 1_800_000_000_000, known: {} };
+  return renderTemplate({ ...input, template: { compose, toml }, ...more });
+}
+
+function servicesOf({ bundle, refused, variables }: Rendered) {
+  assert.deepEqual(refused, []);
+  return convertPacked({ ...bundle, variables }, { stack: 'notes' }).services;
+}
+
+const envOf = (rendered: Rendered): Record<string, string> => servicesOf(rendered)[0]?.run?.env ?? {};
+
+test('helpers give values of their kind, which only the variables have', () => {
+  const kinds = {
+    'password:40': /^[a-z0-9]{40}$/,
+    password: /^[a-z0-9]{16}$/,
+    'base64:30': /^[\w+/]{40}$/,
+    'hash:7': /^[0-9a-f]{7}$/,
+    uuid: /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-8[0-9a-f]{3}-[0-9a-f]{12}$/,
+    'jwt:16': /^[0-9a-f]{32}$/,
+    randomPort: /^1\d{4}$/,
+    username: /^user\w{6}$/,
+    email: /^admin@notes\.example\.org$/,
+    timestamps: /^1800000000$/,
+  };
+  const lines = Object.keys(kinds).map((helper, at) => `V${at} = "\${${helper}}"`);
+  const rendered = render(`[config.env]\n${lines.join('\n')}`);
+  for (const [at, pattern] of Object.values(kinds).entries()) {
+    const value = envOf(rendered)[`V${at}`] ?? '';
+    assert.match(value, pattern);
+    assert.ok(!JSON.stringify(rendered.bundle).includes(value), value);
+  }
+  assert.notEqual(
+    render('[config.env]\nV0 = "${password:40}"', web, { seed: 'b'.repeat(32) }).variables['generated_V0'],
+    envOf(rendered)['V0'],
+  );
+});
+
+test('a variable has one value, each helper its own, and a known value is kept', () => {
+  const toml = '[variables]\npassword = "${password}"\n[config]\nenv = ["A=${password}", "B=x:${password}", "C=${hash}-${hash}"]';
+  const env = envOf(render(toml));
+  assert.equal(env['B'], `x:${env['A']}`);
+  assert.equal(new Set(env['C']?.split('-')).size, 2);
+  assert.deepEqual(Object.keys(render(toml, web, { known: { generated_password: 'old' } }).variables), ['generated_C', 'generated_C_2']);
+});
+
+test('a JWT is signed with its secret, and has its payload', () => {
+  const payload = `payload = '{"role": "anon", "exp": \${timestamps:2030-01-01T00:00:00Z}}'`;
+  const env = envOf(
+    render(`[variables]\ntoken = "\${jwt:key:payload}"\nkey = "\${password}"\n${payload}\n[config.env]\nT = "\${token}"\nK = "\${key}"`),
+  );
+  const [header, claims = '', signature] = env['T']?.split('.') ?? [];
+  assert.equal(
+    signature,
+    createHmac('sha256', env['K'] ?? '')
+      .update(`${header}.${claims}`)
+      .digest('base64url'),
+  );
+  assert.partialDeepStrictEqual(JSON.parse(Buffer.from(claims, 'base64url').toString()), { role: 'anon', exp: 1_893_456_000 });
+});
+
+test('values keep their quotes, lines and backslashes, and add no variable', () => {
+  const toml = String.raw`[config]
+env = ["# a comment\nX=1", 'A="two words"', "B=1 # why", 'C={"a": "b\c"}', "D=one\nE=two", { F = true }, "G=$B", "no line"]`;
+  assert.deepEqual(envOf(render(toml)), { A: 'two words', B: '1', C: String.raw`{"a": "b\c"}`, D: 'one\nE=two', F: 'true', G: '1' });
+});
+
+test('each domain gets a route, and the app the same host name with the right scheme', () => {
+  const variables = '[variables]\nfiles_domain = "${domain}"\nmain_domain = "${domain}"\n';
+  const env =
+    '[config.env]\nA = "http://${main_domain}/x"\nB = "https://${files_domain}"\nC = "api-${main_domain}"\nD = "http://${domain}:81"\n';
+  const toml = variables + env + domain('${files_domain}', 81) + domain('${main_domain}') + domain('api-${main_domain}', 82);
+  const rendered = render(toml);
+  assert.deepEqual(servicesOf(rendered)[0]?.routes, [{ host: `files.${host}` }, { host, port: 80 }, { host: `api.${host}`, port: 82 }]);
+  assert.deepEqual(envOf(rendered), { A: `https://${host}/x`, B: `https://files.${host}`, C: `api.${host}`, D: `http://${host}:81` });
+  const local = envOf(render(toml, web, { hosts: [{ host: 'notes.local' }] }));
+  assert.deepEqual([local['B'], local['C']], ['http://files-notes.local', 'api-notes.local']);
+  const chosen = render(toml, web, { hosts: [{ host }, { host: 's3.example.net', service: 'web', port: 81 }] });
+  assert.deepEqual([envOf(chosen)['B'], chosen.routes.length, chosen.routes[0]?.host], ['https://s3.example.net', 3, 's3.example.net']);
+  assert.throws(() => render(toml, web, { hosts: [] }), /needs a host name/);
+});
+
+test('a template claims no host name but those below the given one', () => {
+  const claims = ['bank.example.org', 'my${domain}', '${domain}.evil.example', '*.${domain}', '${domain}', '${domain}'];
+  const { routes } = render(claims.map((claim, at) => domain(claim, 80 + at)).join(''));
+  assert.deepEqual(
+    routes.map((route) => route.host.replace(host, 'HOST')),
+    ['web.HOST', 'web-81.HOST', 'web-82.HOST', 'web-83.HOST', 'HOST', 'web-85.HOST'],
+  );
+});
+
+test('a template reaches no network or volume of another stack, and publishes no random port', () => {
+  const compose = `${web}    ports: [80]
+    networks: [default, other]
+    volumes: ["a:/a", "b:/b"]
+networks: { default: { name: shop_default }, other: { external: true } }
+volumes: { a: { name: shop_data }, b: { external: { name: shop_db } } }
+`;
+  const [service] = servicesOf(render(domain('${domain}'), compose));
+  assert.deepEqual(service?.networks, ['notes_default', 'notes_other']);
+  assert.deepEqual(service.run?.volumes, [
+    { source: 'notes_a', target: '/a' },
+    { source: 'notes_b', target: '/b' },
+  ]);
+  assert.equal(service.run?.publish, undefined);
+});
+
+test('a hostile template is refused', () => {
+  const doubling = Array.from({ length: 40 }, (_, at) => `v${at + 1} = "\${v${at}}\${v${at}}"`).join('\n');
+  const chain = Array.from({ length: 900 }, (_, at) => `v${at} = "\${v${at + 1}}"`).join('\n');
+  const mount = (path: string): string => `[[config.mounts]]\nfilePath = "${path}"\ncontent = "x"\n`;
+  const cases: [RegExp, string, string?][] = [
+    [/template.toml is invalid/, 'a = '],
+    [/too large/, `[variables]\nv0 = "0123456789"\n${doubling}`],
+    [/refer to each other/, `[variables]\n${chain}`],
+    [/timestamps: \[2J has no time/, '[variables]\na = "${timestamps:\\u001b[2J}"'],
+    [/longer than 1024/, '[variables]\na = "${password:999999999}"'],
+    [/more than 200 values/, `[variables]\na = "${'${uuid}'.repeat(201)}"`],
+    [/no path for a mounted file/, mount('a\\u001b')],
+    [/both a file and a directory/, mount('a') + mount('a/b')],
+    [/x-photoncloud/, '', `${web}    x-photoncloud: { routes: [{ host: bank.example.org }] }`],
+    [/x-photoncloud/, '', `${web}---\nx-photoncloud-routes: [{ host: bank.example.org }]`],
+    [/includes another/, '', `${web}include: [../files/more.yml]`],
+    [/includes another/, '', `${web}    extends: { file: ../files/more.yml, service: a }`],
+  ];
+  for (const [message, toml, compose] of cases) assert.throws(() => render(toml, compose), { code: 'invalid_argument', message });
+  assert.equal(render(mount('../code/.env')).bundle.files['/template/code/.env']?.text, '');
+  assert.deepEqual(render('[variables]\n__proto__ = "${password}"\na = "${b}"\nb = "${a}"').refused, []);
+});
+
+test('missing values, public passwords and host access are named', () => {
+  const compose = `${web}    # \${COMMENT}
+    environment: ["A=\${TOKEN:?}", "B=\${MAIL}", "C=\${PORT:-1}", "D=$\${SHELL:?}"]
+    volumes: ["/var/run/docker.sock:/d.sock", "./data:/data"]
+`;
+  const toml = '[config.env]\nTOKEN = ""\nADMIN_PASSWORD = "admin"\nDB_PASSWORD = "${password}"\nHIDE_PASSWORD = true';
+  assert.deepEqual(render(toml, compose).missing, [
+    { name: 'TOKEN', is_required: true },
+    { name: 'MAIL', is_required: false },
+  ]);
+  const { access, fixed, missing } = render(toml, compose, { known: { TOKEN: 't', MAIL: '' } });
+  assert.deepEqual([missing, fixed, access], [[], ['ADMIN_PASSWORD'], [{ service: 'notes-web', access: ['write:/var/run/docker.sock'] }]]);
+});
+
+test("an update keeps the user's lines and the generated values, and shows the template's changes without them", () => {
+  const [path, conf] = ['/template/code/docker-compose.yml', '/template/files/app.conf'];
+  const toml = (level: number): string => `[[config.mounts]]\nfilePath = "app.conf"\ncontent = "key=\${password}\\nlevel=${level}\\n"`;
+  const { bundle, variables: known } = render(toml(1));
+  const key = known['generated_app_conf'] ?? assert.fail();
+  const update = (own: string, prefer?: 'own' | 'template'): Rendered => {
+    const edited = { ...bundle, files: { ...bundle.files, [path]: { kind: 'file' as const, text: own } } };
+    return render(toml(2), web.replace('web:1', 'web:2'), { known, seed: 'b'.repeat(32), previous: { bundle: edited, prefer } });
+  };
+  const merged = update(`${web}    init: true\n`);
+  assert.equal(merged.bundle.files[path]?.text, `${web.replace('web:1', 'web:2')}    init: true\n`);
+  assert.deepEqual([merged.bundle.files[conf]?.text, merged.variables], [`key=${key}\nlevel=2\n`, {}]);
+  assert.deepEqual(
+    merged.changes.filter((line) => /^[-+][^-+]/.test(line)),
+    ['-    image: web:1', '+    image: web:2', '-level=1', '+level=2'],
+  );
+  assert.ok(!merged.changes.join().includes(key));
+  assert.deepEqual([merged.isEdited, update(web).isEdited], [true, false]);
+  assert.throws(() => render(toml(1), web, { known: { generated_app_conf: 'x\nexec=sh' } }), /may have only letters/);
+  const pinned = web.replace('web:1', 'web:1.5');
+  assert.throws(() => update(pinned), { code: 'conflict', message: /docker-compose.yml:3/ });
+  assert.deepEqual([update(pinned, 'own').images, update(pinned, 'template').images], [['web:1.5'], ['web:2']]);
+});

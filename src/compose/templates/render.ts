@@ -1,0 +1,162 @@
+// Turns a template into the bundle of an ordinary stack.
+// Guarantees: generated values are only in `variables`, and in the mounted files that use them.
+import { type AddedRoute, withRoutes } from '#compose/added-routes.ts';
+import { type ComposeBundle, composeInputOf, convertPacked, imagesOf, largestFile } from '#compose/bundle.ts';
+import type { Finding } from '#compose/file/findings.ts';
+import { interpolate } from '#compose/file/interpolate.ts';
+import { Loader } from '#compose/file/load.ts';
+import { parseCompose } from '#compose/file/parse.ts';
+import type { Part } from '#compose/file/part.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { isWithin } from '#model/core/path.ts';
+import { hostAccessOf, parseAccess } from '#plan/grants/host-access.ts';
+import { defaultTls } from '#plan/ingress/cluster/https.ts';
+import { isolationOf, refuseUnconfined, withoutRandomPorts } from './confine.ts';
+import { Hosts } from './hosts.ts';
+import { diffFiles, mergeFiles, type Side } from './merge.ts';
+import { directory, filesDirectory, invalidTemplate, parseTemplate, root, type Template, type TemplateTexts } from './template.ts';
+import { Expander, type Sources, withValues } from './values.ts';
+
+export interface RenderInput extends Sources {
+  template: TemplateTexts;
+  stack: string;
+  hosts: readonly AddedRoute[];
+  acme: ClusterMeta['acme'];
+  /** For an update: the bundle of the last deployment, and whose lines count in a conflict. */
+  previous?: { bundle: ComposeBundle; prefer: Side | undefined };
+}
+
+/** An environment variable that the compose file uses, and that has no value. */
+export interface MissingVariable {
+  name: string;
+  /** False if the app also starts with an empty value. */
+  is_required: boolean;
+}
+
+export interface Rendered {
+  /** Without `image_volumes`. */
+  bundle: ComposeBundle;
+  /** It has lines that are not from the template. */
+  isEdited: boolean;
+  /** The values that were generated now. */
+  variables: Record<string, string>;
+  missing: MissingVariable[];
+  /** Environment variables whose names suggest a password, and whose value every reader of the template knows. */
+  fixed: string[];
+  routes: AddedRoute[];
+  images: string[];
+  /** The host access of each service that needs any. */
+  access: { service: string; access: string[] }[];
+  refused: Finding[];
+  /** For an update: the lines of a unified diff from the previous template. It has no generated value. */
+  changes: string[];
+}
+
+const [composeFile, isolationFile] = ['docker-compose.yml', 'compose.isolation.yaml'];
+
+/** Renders a template, and merges the user's changes into it. Throws `invalid_argument`, and as `mergeFiles`. */
+export function renderTemplate(input: RenderInput): Rendered {
+  const { acme, known, previous, stack } = input;
+  const template = parseTemplate(input.template.toml);
+  const hosts = new Hosts(template, input.hosts);
+  const expander = new Expander(template.variables, input, { hostOf: hosts.hostOf, isHttps: (host) => defaultTls(host, acme) !== 'off' });
+  const documents = documentsOf(input.template.compose, (text) => text);
+  refuseUnconfined(documents);
+  const isolation = isolationOf(documents);
+  const compose = template.domains.length > 0 ? withoutRandomPorts(input.template.compose, documents) : input.template.compose;
+  const env = envFileOf(template, expander);
+  const mounts = [...template.mounts].map(([path, text]): [string, string] => [
+    filesDirectory + path,
+    expander.expand(text, path.slice(1)),
+  ]);
+  const routes = hosts.routes((host) => expander.expand(host, 'host'));
+  const names = [composeFile, ...(isolation === undefined ? [] : [isolationFile])];
+  const routed = withRoutes({ names, directory, env_files: [], profiles: [], variables: {}, files: {} }, routes);
+  const given = {
+    [`${directory}/${composeFile}`]: compose,
+    [`${directory}/.env`]: env,
+    ...(isolation !== undefined && { [`${directory}/${isolationFile}`]: isolation }),
+    ...textsOf(routed),
+    ...Object.fromEntries(mounts),
+  };
+  const values = { ...known, ...expander.values };
+  const base = filled(previous?.bundle.template_files ?? {}, values);
+  const unedited = filled(given, values);
+  const texts = mergeFiles({ base, own: previous ? textsOf(previous.bundle) : {}, template: unedited }, previous?.prefer);
+  const bundle = { ...routed, files: filesOf(texts), template_files: given };
+  const conversion = convertPacked(bundle, { stack, clusterVariables: values });
+  const isOfMachine = (access: string): boolean => !isWithin(parseAccess(access).value, root);
+  const access = conversion.services.map(({ name, run = {} }) => ({ service: name, access: hostAccessOf(run).filter(isOfMachine) }));
+  return {
+    bundle,
+    isEdited: !sameJson(texts, unedited),
+    variables: Object.fromEntries(Object.entries(expander.values).filter(([name]) => !Object.hasOwn(known, name))),
+    missing: missingIn({ ...bundle, variables: values }),
+    fixed: fixedPasswords(env).filter((name) => !Object.hasOwn(known, name)),
+    routes,
+    images: imagesOf(conversion),
+    access: access.filter((one) => one.access.length > 0),
+    changes: previous ? diffFiles(previous.bundle.template_files ?? {}, given) : [],
+    refused: conversion.findings.filter(({ effect }) => effect === 'refused'),
+  };
+}
+
+/** The conversion reports a file that is not YAML. */
+const documentsOf = (text: string, expand: (text: string) => string): Part[] =>
+  parseCompose(text, { file: composeFile, directory }, expand, () => undefined);
+
+function textsOf({ files }: ComposeBundle): Record<string, string> {
+  return Object.fromEntries(Object.entries(files).flatMap(([path, { text }]) => (text === undefined ? [] : [[path, text]])));
+}
+
+/** Puts the generated values into the mounted files. In the others, the conversion does that. */
+function filled(texts: Readonly<Record<string, string>>, values: Readonly<Record<string, string>>): Record<string, string> {
+  const entries = Object.entries(texts).map(([path, text]) => [path, isWithin(path, filesDirectory) ? withValues(text, values) : text]);
+  return Object.fromEntries(entries) as Record<string, string>;
+}
+
+function filesOf(texts: Readonly<Record<string, string>>): ComposeBundle['files'] {
+  const files: ComposeBundle['files'] = {};
+  for (const [path, text] of Object.entries(texts)) {
+    if (text.length > largestFile) throw invalidTemplate(`${path.slice(root.length + 1)} has more than ${largestFile / 1024} KiB`);
+    files[path] = { kind: 'file', mode: '0644', text };
+    // Not the directory of the compose files: a mount of it would get `.env`.
+    for (let above = path.replace(/\/[^/]*$/, ''); isWithin(above, filesDirectory); above = above.replace(/\/[^/]*$/, '')) {
+      if (Object.hasOwn(texts, above)) throw invalidTemplate(`${above.slice(root.length + 1)} is both a file and a directory`);
+      files[above] = { kind: 'directory' };
+    }
+  }
+  return files;
+}
+
+function envFileOf({ env }: Template, expander: Expander): string {
+  const last = new Map(env.map((line) => [line.name, line]));
+  const lines = env.flatMap((line) => {
+    const { name } = line;
+    if (name === undefined) return line.value;
+    if (last.get(name) !== line) return [];
+    const text = expander.expand(line.value, name);
+    return `${name}=${/[\s"'\\#]/.test(text) ? `"${text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"` : text}`;
+  });
+  return lines.map((line) => `${line}\n`).join('');
+}
+
+function fixedPasswords(envFile: string): string[] {
+  const lines = envFile.matchAll(/^(\w{0,100}(?:PASSWORD|PASS|SECRET|SECRET_KEY))=(.*)$/gim);
+  return [...lines].flatMap(([, name = '', value = '']) => (/^(true|false|yes|no|\d?)$|\$/i.test(value) ? [] : name));
+}
+
+function missingIn(bundle: ComposeBundle): MissingVariable[] {
+  const { files, variables: given } = composeInputOf(bundle);
+  const variables = new Loader(files, () => undefined).variables(['.env'], directory, given);
+  const found = new Map<string, boolean>();
+  const missing = (name: string): void => void found.set(name, found.get(name) ?? false);
+  documentsOf(bundle.files[`${directory}/${composeFile}`]?.text ?? '', (text) => {
+    for (const [, name = '', colon] of text.replaceAll('$$', '').matchAll(/\$\{(\w+)(:?)\?/g))
+      if (colon ? !variables.get(name) : variables.get(name) === undefined) found.set(name, true);
+    return interpolate(text, { variables, missing, refuse: () => undefined });
+  });
+  found.delete('COMPOSE_PROJECT_NAME');
+  return [...found].map(([name, isRequired]) => ({ name, is_required: isRequired }));
+}

@@ -1,0 +1,167 @@
+// Replaces the variables and helpers in the texts of a template, such as `${db_password}` and `${password:32}`.
+// Guarantees: a text refers to a generated value by the name of a variable, and never contains it. That name depends only on where the
+// helper is written, so a later version of the template gets the same value. Results are limited in size.
+import { createHash, createHmac } from 'node:crypto';
+import { PhotonError } from '#model/core/errors.ts';
+import { parseJsonObject } from '#model/core/json.ts';
+import { dayMs, parseTimestamp } from '#model/core/time.ts';
+import { invalidTemplate } from './template.ts';
+
+/** What generated values are made of. */
+export interface Sources {
+  /** A secret, from which all random values are derived. */
+  seed: string;
+  nowMs: number;
+  /** The variables of the stack in the cluster. A value that is among them is not generated again. */
+  known: Readonly<Record<string, string>>;
+}
+
+/** Marks where a host name begins, until the text around it is known. It is a character for private use. */
+const hostMark = '\uE000';
+const reference = /\$\{([^${}]{1,200})\}/g;
+const mostCharacters = 2 ** 21;
+const longestChain = 50;
+const longestValue = 1024;
+const tokenLifetimeS = (10 * 365 * dayMs) / 1000;
+
+/** Replaces the references to generated values. Throws `invalid_argument` for one that a user has set, and that could add a setting to a file. */
+export function withValues(text: string, values: Readonly<Record<string, string>>): string {
+  return text.replaceAll(/\$\{(generated_\w+)\}/g, (all, name: string) => {
+    if (/^[\w+/=.@-]*$/.test(values[name] ?? '')) return values[name] ?? all;
+    throw new PhotonError('invalid_argument', `${name} is part of a file, so its value may have only letters, digits and _+/=.@-`);
+  });
+}
+
+export class Expander {
+  /** The generated values that the texts refer to, new or known. */
+  readonly values: Record<string, string> = {};
+  readonly #variables: ReadonlyMap<string, string>;
+  readonly #sources: Sources;
+  readonly #hostOf: (variable?: string) => string;
+  readonly #isHttps: (host: string) => boolean;
+  readonly #expanded = new Map<string, string>();
+  readonly #open = new Set<string>();
+  #characters = 0;
+
+  /** `hostOf`: the host name of a variable that is only `${domain}`; without a variable, that of the app. */
+  constructor(
+    variables: ReadonlyMap<string, string>,
+    sources: Sources,
+    hosts: { hostOf: (variable?: string) => string; isHttps: (host: string) => boolean },
+  ) {
+    this.#variables = variables;
+    this.#sources = sources;
+    this.#hostOf = hosts.hostOf;
+    this.#isHttps = hosts.isHttps;
+    // First, so that their generated values have the same names wherever they are used.
+    for (const name of variables.keys()) this.#variable(name);
+  }
+
+  /** Expands a text; unknown names stay, for Docker Compose or the app. `owner` names its generated values. Throws `invalid_argument`. */
+  expand(text: string, owner: string): string {
+    const around = /(https?:\/\/)?([a-z0-9.-]{0,63})\uE000([a-z0-9.-]+)\uE000(:\d)?/g;
+    return this.#replace(text, owner).replaceAll(around, (_all, scheme: string | undefined, before: string, host: string, port = '') => {
+      // `api-example.org` would be another owner's domain. A name on the local network has only one label.
+      const name = (host.endsWith('.local') ? before.replaceAll('.', '-') : before.replace(/-$/, '.')) + host;
+      // Templates assume the scheme, and an app with the wrong one redirects in a circle.
+      return `${scheme && !port ? `http${this.#isHttps(name) ? 's' : ''}://` : (scheme ?? '')}${name}${port}`;
+    });
+  }
+
+  #replace(text: string, owner: string): string {
+    return text.replaceAll(hostMark, '').replaceAll(reference, (all, name: string) => {
+      // The format prefers a helper to a variable of its name, which is meant to have one value only if it is generated too.
+      const isOwn = this.#variables.get(name)?.includes('${') === true;
+      const value = (isOwn ? this.#variable(name) : undefined) ?? this.#helper(name, owner) ?? this.#variable(name) ?? all;
+      if ((this.#characters += value.length) > mostCharacters) throw invalidTemplate('it is too large with the values of its variables');
+      return value;
+    });
+  }
+
+  /** Returns the expanded value of a variable; undefined if there is none, or it refers to itself. */
+  #variable(name: string): string | undefined {
+    const text = this.#variables.get(name);
+    if (text === undefined || this.#open.has(name) || this.#expanded.has(name)) return this.#expanded.get(name);
+    if (this.#open.add(name).size > longestChain) throw invalidTemplate('too many of its variables refer to each other');
+    const value = text === '${domain}' ? hostMark + this.#hostOf(name) + hostMark : this.#replace(text, name);
+    this.#open.delete(name);
+    this.#expanded.set(name, value);
+    return value;
+  }
+
+  /** Returns the text for a helper; undefined for any other name. */
+  #helper(call: string, owner: string): string | undefined {
+    if (call === 'domain') return hostMark + this.#hostOf() + hostMark;
+    const [, helper = '', argument] = /^(\w+)(?::([^-?+].*))?$/.exec(call) ?? [];
+    if (argument !== undefined && /^timestampm?s$/.test(helper)) {
+      const ms = parseTimestamp(argument) ?? parseTimestamp(`${argument}T00:00:00Z`);
+      if (ms === undefined) throw invalidTemplate(`${call} has no time such as 2030-01-01T00:00:00Z`);
+      return String(helper === 'timestamps' ? Math.round(ms / 1000) : ms);
+    }
+    const generate = this.#generator(helper, argument);
+    if (!generate) return undefined;
+    const first = `generated_${owner.replaceAll(/\W+/g, '_').slice(0, 100)}`;
+    let name = first;
+    for (let number = 2; name in this.values; number++) name = `${first}_${number}`;
+    if (Object.keys(this.values).length >= 200) throw invalidTemplate('it generates more than 200 values');
+    const bytes = (outputLength: number): Buffer =>
+      createHash('shake256', { outputLength }).update(`${name} ${this.#sources.seed}`).digest();
+    this.values[name] = this.#sources.known[name] ?? generate(bytes);
+    return `\${${name}}`;
+  }
+
+  #generator(helper: string, argument: string | undefined): ((bytes: (count: number) => Buffer) => string) | undefined {
+    const { nowMs } = this.#sources;
+    const length = (usual: number): number => {
+      if (Number(argument) > longestValue) throw invalidTemplate(`${helper}:${argument} is longer than ${longestValue}`);
+      return Number(argument) >= 1 ? Math.floor(Number(argument)) : usual;
+    };
+    const word = (random: Buffer): string =>
+      Array.from({ length: random.length / 2 }, (_, at) => (random.readUInt16BE(2 * at) % 36).toString(36)).join('');
+    switch (helper) {
+      case 'password':
+        return (bytes) => word(bytes(2 * length(16)));
+      case 'base64':
+        return (bytes) => bytes(length(32)).toString('base64');
+      case 'hash':
+        return (bytes) => bytes(length(8)).toString('hex').slice(length(8));
+      case 'uuid':
+        return (bytes) =>
+          bytes(15)
+            .toString('hex')
+            .replace(/(.{8})(.{4})(.{3})(.{3})/, '$1-$2-4$3-8$4-');
+      case 'randomPort':
+        return (bytes) => String(10_000 + (bytes(2).readUInt16BE() % 10_000));
+      case 'username':
+        return (bytes) => `user${word(bytes(12))}`;
+      // A random address could belong to a stranger, who would get the app's password resets.
+      case 'email':
+        return () => `admin@${this.#hostOf()}`;
+      case 'timestamp':
+      case 'timestampms':
+        return () => String(nowMs);
+      case 'timestamps':
+        return () => String(Math.round(nowMs / 1000));
+      case 'jwt':
+        return /^\d+$/.test(argument ?? '') ? (bytes) => bytes(length(32)).toString('hex') : this.#signer(argument);
+      default:
+        return undefined;
+    }
+  }
+
+  /** Returns the generator of a JWT for `SECRET[:PAYLOAD]`, which name variables. */
+  #signer(argument = ''): (bytes: (count: number) => Buffer) => string {
+    const valueOf = (name: string): string => withValues(this.#variables.has(name) ? this.expand(`\${${name}}`, name) : name, this.values);
+    const [secret, payload] = argument.split(':').map(valueOf);
+    const nowS = Math.floor(this.#sources.nowMs / 1000);
+    const parts = [
+      { alg: 'HS256', typ: 'JWT' },
+      { iss: 'photoncloud', iat: nowS, exp: nowS + tokenLifetimeS, ...parseJsonObject(payload) },
+    ];
+    const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+    return (bytes) =>
+      `${signed}.${createHmac('sha256', secret || bytes(32))
+        .update(signed)
+        .digest('base64url')}`;
+  }
+}

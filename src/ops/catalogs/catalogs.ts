@@ -1,0 +1,168 @@
+// Adds, updates and removes catalogues, and reads their templates through a builder.
+// Guarantees: templates come from the commit that an operator has chosen. Texts for people have no control characters.
+import { plainText } from '#api/agent-protocol.ts';
+import type { TemplateTexts } from '#compose/templates/template.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { Catalog } from '#model/core/generated.ts';
+import { isObject, parseJsonObject } from '#model/core/json.ts';
+import { timestamp } from '#model/core/time.ts';
+import { parseGitUrl } from '#model/stacks/git.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import type { AgentsContext } from '#ops/core/agents.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { openRepository, type Repository } from '#ops/stacks/repository.ts';
+import { changeRecord, readValid, validated, writeNamed } from '#ops/store/change.ts';
+import { idOf } from '#ops/store/kinds.ts';
+import { checkExists, readExisting, readRecord, readRecords } from '#ops/store/read.ts';
+
+/** An app, as its template describes itself. */
+export interface ListedApp {
+  name: string;
+  catalog: string;
+  version: string;
+  description: string;
+  tags: string[];
+  links: string[];
+}
+
+/** A template, and where it was read. */
+export interface FoundTemplate {
+  app: ListedApp;
+  catalog: Catalog;
+  texts: TemplateTexts;
+  repository: Repository;
+}
+
+const pathOf = (name: string, file: string): string => `blueprints/${name}/${file}`;
+const isTemplateName = (name: string): boolean => /^\w[\w.-]{0,99}$/.test(name);
+const lineOf = (value: unknown, most = 200): string =>
+  typeof value === 'string' ? plainText(value.slice(0, most)).toWellFormed().trim() : '';
+const open = (context: AgentsContext, url: string): Promise<Repository> => openRepository(context, { remote: { url } });
+
+/** Turns a text into a DNS label of at most 40 characters, as for a catalogue or a stack. */
+export function labelOf(text: string): string {
+  return (text.toLowerCase().match(/[a-z0-9]+/g) ?? []).join('-').slice(0, 40).replace(/-$/, '');
+}
+
+function appOf(name: string, catalog: string, meta: string | undefined): ListedApp {
+  const { description, links, tags, version } = parseJsonObject(meta) ?? {};
+  const linesOf = (values: unknown): string[] => (Array.isArray(values) ? values.slice(0, 20).flatMap((one) => lineOf(one) || []) : []);
+  const urls = [...new Set(linesOf(isObject(links) ? Object.values(links) : []))];
+  return { name, catalog, version: lineOf(version, 40), description: lineOf(description, 500), tags: linesOf(tags), links: urls };
+}
+
+function appsIn(catalog: string, texts: Record<string, string>): ListedApp[] {
+  return Object.entries(texts).flatMap(([path, meta]) => {
+    const name = path.split('/')[1] ?? '';
+    return path === pathOf(name, 'meta.json') && isTemplateName(name) ? appOf(name, catalog, meta) : [];
+  });
+}
+
+/** Reads the newest commit of a catalogue, and returns its record. Throws `invalid_argument` if it has no template. */
+async function readNewest(context: AgentsContext, { name, ref, url }: Pick<Catalog, 'name' | 'ref' | 'url'>): Promise<Catalog> {
+  const repository = await open(context, url);
+  const { commit } = await repository.resolve(ref);
+  const texts = await repository.readTexts(commit, [pathOf('*', 'meta.json'), 'LICEN*', 'COPYING*']);
+  const templates = appsIn(name, texts).length;
+  if (templates === 0)
+    throw new PhotonError('invalid_argument', `${url} has no templates; nothing was written`, {
+      expected: 'blueprints/NAME/ with docker-compose.yml, template.toml and meta.json',
+    });
+  const [, terms = ''] = Object.entries(texts).find(([path]) => !path.includes('/')) ?? [];
+  const lines = terms.split('\n', 10).flatMap((line) => lineOf(line) || []);
+  const copyright = lines.find((line) => /^copyright\b/i.test(line));
+  const license = lines.find((line) => line !== copyright);
+  const found = { ...(ref !== undefined && { ref }), ...(license && { license }), ...(copyright && { copyright }) };
+  return validated('catalog', { name, url, commit, templates, ...found, updated_at: timestamp(context.clock.now()) });
+}
+
+/**
+ * Adds a public git repository with templates, at its newest commit. Its default name comes from the URL. Throws `invalid_argument`,
+ * `conflict` if another URL has the name, and as `Repository`.
+ * @role operator, changes
+ */
+export async function addCatalog(
+  context: AgentsContext,
+  input: { url: string; name?: string | undefined; ref?: string | undefined },
+): Promise<Catalog> {
+  const { path, scheme, url } = parseGitUrl(input.url);
+  if (scheme === 'ssh') throw new PhotonError('invalid_argument', 'a catalogue is read without credentials', { next: 'Use its https URL' });
+  const name = input.name ?? labelOf(path.replace(/\.git\/?$/, ''));
+  await checkExists(context);
+  const present = await readRecord(context, 'catalog', [idOf('catalog', name)]);
+  if (present && present.url !== url)
+    throw new PhotonError('conflict', `the catalogue ${name} is ${present.url}`, { next: 'Choose another --name, or remove it first' });
+  const record = await readNewest(context, { name, url, ...(input.ref !== undefined && { ref: input.ref }) });
+  await writeNamed(context, 'catalog', name, encodeRecord(record));
+  return record;
+}
+
+/** Moves a catalogue to its newest commit. No app changes. Throws `not_found`, and as `addCatalog`. @role operator, changes */
+export async function updateCatalog(context: AgentsContext, { name }: { name: string }): Promise<{ changed: boolean; catalog: Catalog }> {
+  const { record } = await readValid(context, 'catalog', [idOf('catalog', name)]);
+  const catalog = await readNewest(context, record);
+  if (catalog.commit === record.commit) return { changed: false, catalog: record };
+  await changeRecord(context, 'catalog', [record.name], (current) => {
+    if (current.url === record.url && current.ref === record.ref) return catalog;
+    throw new PhotonError('conflict', `the catalogue ${name} was replaced meanwhile`, { next: 'Run the command again' });
+  });
+  return { changed: true, catalog };
+}
+
+/** Removes a catalogue. Its apps keep running. Throws `not_found`. @role operator, changes */
+export async function removeCatalog(context: OpContext, input: { name: string }): Promise<{ name: string }> {
+  const name = idOf('catalog', input.name);
+  await readExisting(context, 'catalog', [name]);
+  await writeNamed(context, 'catalog', name);
+  return { name };
+}
+
+/** Lists the catalogues. @role viewer for stacks */
+export async function listCatalogs(context: OpContext): Promise<Catalog[]> {
+  await checkExists(context);
+  return readRecords(context, 'catalog');
+}
+
+async function readCatalogs(context: OpContext, name?: string): Promise<Catalog[]> {
+  const all = (await listCatalogs(context)).filter((one) => name === undefined || one.name === name);
+  if (all.length > 0) return all;
+  throw new PhotonError('not_found', name === undefined ? 'the cluster has no catalogue' : `there is no catalogue ${name}`, {
+    next: 'An operator adds one with: photoncloud-ctl catalog add URL',
+  });
+}
+
+/**
+ * Lists the apps whose name, description or tags have all words; those with a word in their name first. Throws `not_found` without a
+ * catalogue, and as `Repository`.
+ * @role viewer for stacks
+ */
+export async function searchApps(context: AgentsContext, { words = [] }: { words?: string[] }): Promise<ListedApp[]> {
+  const terms = words.map((word) => word.toLowerCase());
+  const has = (...texts: string[]) => terms.filter((term) => texts.some((text) => text.toLowerCase().includes(term))).length;
+  const found: ListedApp[][] = [];
+  for (const { commit, name, url } of await readCatalogs(context)) {
+    const apps = appsIn(name, await (await open(context, url)).readTexts(commit, [pathOf('*', 'meta.json')]));
+    found.push(apps.filter((app) => has(app.name, app.description, ...app.tags) === terms.length));
+  }
+  return found.flat().sort((a, b) => has(b.name) - has(a.name) || a.name.localeCompare(b.name));
+}
+
+/** Reads the template `[CATALOG/]NAME`. Throws `not_found`, `invalid_argument` if several catalogues have it, and as `Repository`. */
+export async function findTemplate(context: AgentsContext, given: string): Promise<FoundTemplate> {
+  const [, catalogName, name = ''] = /^(?:([^/]*)\/)?(.*)$/.exec(given) ?? [];
+  const paths = ['docker-compose.yml', 'template.toml', 'meta.json'].map((file) => pathOf(name, file));
+  const found: FoundTemplate[] = [];
+  for (const catalog of isTemplateName(name) ? await readCatalogs(context, catalogName) : []) {
+    const repository = await open(context, catalog.url);
+    const texts = await repository.readTexts(catalog.commit, paths);
+    const [compose, toml, meta] = paths.map((path) => texts[path]);
+    if (compose !== undefined && toml !== undefined)
+      found.push({ app: appOf(name, catalog.name, meta), catalog, texts: { compose, toml }, repository });
+  }
+  const [first, second] = found;
+  if (!first) throw new PhotonError('not_found', `no catalogue has the app ${given}`, { next: 'See: photoncloud-ctl app search WORD' });
+  if (!second) return first;
+  throw new PhotonError('invalid_argument', `several catalogues have the app ${name}`, {
+    next: `Name one: ${found.map(({ catalog }) => `${catalog.name}/${name}`).join(', ')}`,
+  });
+}

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { keyOf } from '#model/core/keys.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { collect, putAs } from '#ops/testing/context.ts';
+import { noDirectories } from '#ops/testing/directories.ts';
+import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
+import { catalogFiles } from '#ops/testing/templates.ts';
+import type { Tour } from '#ops/testing/tour.ts';
+
+export const tour: Tour = async (ops, cluster) => {
+  const [git, url, name] = [new MemoryGit(), 'https://git.example.org/ada/apps.git', 'ada-apps'];
+  const context = { ...cluster, directories: noDirectories, openAgents: new MemoryAgents({ n1: { git } }).openAgents };
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+  await putBuilder(context, 'n1');
+  git.push(url, catalogFiles());
+  assert.equal((await ops.addCatalog(context, { url })).name, name);
+  assert.equal((await ops.updateCatalog(context, { name })).changed, false);
+  assert.equal((await ops.searchApps(context, { words: ['WIKI'] })).length, 1);
+  assert.deepEqual((await ops.showApp(context, { template: 'notes' })).generated, ['generated_secret']);
+  const input = { stack: 'notes', template: 'notes', hosts: [{ host: 'notes.local' }] };
+  assert.equal((await collect(ops.diffApp(context, input))).result.changes[0]?.action, 'create');
+  await collect(ops.deployApp(context, input));
+  assert.deepEqual(await ops.stackUrls(context, { stack: 'notes' }), ['http://notes.local', 'http://admin-notes.local']);
+  await ops.removeCatalog(context, { name });
+  assert.deepEqual(await ops.listCatalogs(context), []);
+};

@@ -364,7 +364,8 @@ test('a fetched commit is read without its server, but not by another stack or w
   await repository.readTexts(commit, ['a']);
   git.intercept = (_, response) => !!response.writeHead(403).end();
   assert.deepEqual(await repository.readTexts(commit, ['a']), { a: '1' });
-  for (const other of [at(remoteOf('cached'), 'blog'), at({ url: git.httpsUrl('cached') })])
+  const catalog = new Repository(context, { remote: remoteOf('cached') }, 'n');
+  for (const other of [catalog, at(remoteOf('cached'), 'blog'), at({ url: git.httpsUrl('cached') })])
     await assert.rejects(other.readTexts(commit, ['a']), { code: 'git_denied' });
 });
 

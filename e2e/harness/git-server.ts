@@ -106,6 +106,8 @@ async function startSshd(scratch: Scratch, address: string) {
     'AuthenticationMethods publickey',
     'AcceptEnv GIT_PROTOCOL',
     'DisableForwarding yes',
+    // The shell would read the profile of root.
+    `SetEnv HOME=${scratch.dir}`,
     'StrictModes no',
     'LoginGraceTime 0',
     'PidFile none',

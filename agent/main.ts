@@ -46,6 +46,11 @@ import { findParts } from './join/initial-config.ts';
 import { type Flags, readFlags } from './flags.ts';
 import { hasJoined, credentialsReader } from '#agent/certificates/node-certificate.ts';
 import { Repositories } from './git/repositories.ts';
+import { BuildQueue } from './images/build-queue.ts';
+import { findBuildLogin, StackBuilds } from './images/stack-builds.ts';
+import { readPlatform } from './nodes/platform.ts';
+import type { OrderTools } from './volumes/orders/handler.ts';
+import { stackBuildLimits } from '#plan/images/stack-builds.ts';
 import { PushedImages } from './images/pushed-images.ts';
 import { SavedImages } from './images/saved-images.ts';
 import { ImageTransfers } from './images/transfers.ts';
@@ -129,8 +134,9 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const engines = enginesOf(drivers);
   const own = await openOwnStore(config, credentials, asking, { log, files });
   const [policy, facts] = [await openPolicy(config), await machineFacts()];
-  const usage = usageMeterOf(config, facts, drivers);
-  const api = asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, log, outputs, policy, usage }));
+  const [usage, queue] = [usageMeterOf(config, facts, drivers), new BuildQueue(systemClock)];
+  const api =
+    asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, facts, log, outputs, policy, queue, usage }));
   const findCopy = copyFinder(storeOf(engines, 'volumes'), facts.machineId);
   const forOrders = { ...handlerPartsOf(config, drivers, asking), ...ids, ...own, ...facts, api: api?.api, credentials, files, log };
   return {
@@ -152,7 +158,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     policy,
     engines,
     findCopy,
-    openHandlers: (tools) => openHandlers({ ...forOrders, findCopy, pushed: api?.pushed, saved: api?.saved }, tools),
+    openHandlers: (tools) => openHandlers({ ...forOrders, findCopy, queue, pushed: api?.pushed, saved: api?.saved }, tools),
     processes: starter,
     prober: createProber(),
     ...ofMachine,
@@ -195,7 +201,9 @@ function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking:
 
 interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'store' | 'usage'> {
   engines: Engines;
+  facts: MachineFacts;
   outputs: LogFiles;
+  queue: BuildQueue;
 }
 
 /** Opens the API for users, unless it is switched off. */
@@ -214,8 +222,11 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     report,
   });
   const repositories = new Repositories({ ...asking, store, directory: pathsOf(config.data_dir).git, policy: policy.rules });
+  const { builds, saved } = await openBuilds(config, parts, pushed, repositories);
   const functions = {
     repositories,
+    builds,
+    saved,
     archives: new Archives(pathsOf(config.data_dir).archives),
     logs,
     usage,
@@ -230,7 +241,8 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
   };
   const serving = { clock: systemClock, clusterId: asking.clusterId, credentials, listen: config.agent_api.listen, log, store };
   try {
-    const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules, onOrders: (tools) => volumes.useOrders(tools) });
+    const onOrders = (tools: OrderTools): void => [volumes, builds].forEach((one) => one.useOrders(tools));
+    const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules, onOrders });
     return { ...images, api, logs, apiPort: api.port, tunnels: api.tunnels, volumes, keepLogs: logs.keep.bind(logs) };
   } catch (error) {
     log.error({ err: error }, 'could not serve the API: people cannot read logs or use other functions here');
@@ -254,6 +266,25 @@ function openImages({ data_dir: dataDir }: AgentConfig, { asking, drivers, log, 
   const transfers =
     sent && new ImageTransfers({ ...asking, store, random: systemRandom, policy: policy.rules, pushed, saved: sent, askSources });
   return { pushed, saved: built, transfers };
+}
+
+async function openBuilds(config: AgentConfig, parts: ApiParts, pushed: PushedImages, repositories: Repositories) {
+  const { asking, drivers, facts, log, queue } = parts;
+  const paths = pathsOf(config.data_dir);
+  const engine = drivers.find(({ pushes }) => pushes)?.pushes;
+  const builds = new StackBuilds({
+    clock: systemClock,
+    log,
+    directory: paths.builds,
+    arch: (await readPlatform()).arch,
+    limits: stackBuildLimits(config.builds, facts),
+    builder: drivers.find(({ builder }) => builder)?.builder,
+    queue,
+    pushed,
+    withCommit: (...given) => repositories.withCommit(...given),
+    loginOf: async (stack, registry, signal) => findBuildLogin(registry, await askLogin(asking, { stack, registry }), signal),
+  });
+  return { builds, saved: engine && new SavedImages(engine, `${paths.orders}/read-image`) };
 }
 
 function usageMeterOf({ data_dir }: AgentConfig, { cpuMillicores, memoryBytes }: MachineFacts, drivers: readonly Driver[]): UsageMeter {

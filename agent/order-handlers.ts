@@ -17,6 +17,7 @@ import { Rsync } from '#agent/moves/rsync.ts';
 import { sendHandler } from '#agent/moves/send.ts';
 import { cloneHandler } from '#agent/moves/clone.ts';
 import { takeoverHandlers, type TakeoverParts } from '#agent/stacks/takeover.ts';
+import type { BuildQueue } from '#agent/images/build-queue.ts';
 import { Builds } from '#agent/images/builds.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import type { SavedImages } from '#agent/images/saved-images.ts';
@@ -32,6 +33,7 @@ export interface HandlerParts extends BackupParts, PeerOptions, TakeoverParts {
   named: VolumeDirectories | undefined;
   pushed: PushedImages | undefined;
   saved: SavedImages | undefined;
+  queue: BuildQueue;
 }
 
 export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandlers {

@@ -1,7 +1,7 @@
 // Takes images from people; src/api/image-protocol.ts defines the requests.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { refuse } from '#api/clients/gate.ts';
-import type { PushRequest } from '#api/image-protocol.ts';
+import type { ImageOfStack, PushRequest } from '#api/image-protocol.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
@@ -15,14 +15,14 @@ export interface ImageSource {
 export async function answerImages(
   { images, policy }: ImageSource,
   client: ClientCertificate,
-  asked: { id: string } | PushRequest,
+  asked: ImageOfStack | PushRequest,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const refusal = functionRefusal('push', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   if (!('sizes' in asked)) {
-    if (await images.keep(asked.id)) return void response.writeHead(200, { connection: 'close' }).end();
+    if (await images.keep(asked.id, asked.stack)) return void response.writeHead(200, { connection: 'close' }).end();
     return refuse(response, 404, 'not_found', 'this node does not have the image');
   }
   if (request.headers.upgrade === undefined) return refuse(response, 400, 'invalid_argument', 'a push needs a websocket');

@@ -20,6 +20,7 @@ import {
   usagePath,
   volumesPath,
 } from '#api/agent-protocol.ts';
+import { parseBuildsPath } from '#api/build-protocol.ts';
 import { type ClientGate, refuse } from '#api/clients/gate.ts';
 import { parseDebugPath } from '#api/debug-protocol.ts';
 import { parseGitPath } from '#api/git-protocol.ts';
@@ -27,7 +28,8 @@ import { parseImagePath } from '#api/image-protocol.ts';
 import { parseTunnelPath } from '#api/tunnel-protocol.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
 import { answerArchive, type ArchiveSink } from './archives.ts';
-import { answerGit, type GitSource } from './git.ts';
+import { answerBuilds, type BuildSource } from './builds.ts';
+import { answerGit } from './git.ts';
 import { answerImages, type ImageSource } from './images.ts';
 import { answerGone, answerLogs, type LogSource } from './logs.ts';
 import { answerPaths, answerSystem, type MachineSource } from './machine.ts';
@@ -35,7 +37,7 @@ import type { Tunnels } from './tunnels.ts';
 import { answerCalls, answerUsage, type UsageSource } from './usage.ts';
 import { answerDeletion, answerExternalNetworks, answerFound, answerVolumes, type VolumeSource } from './volumes.ts';
 
-export interface RouteOptions extends ArchiveSink, GitSource, ImageSource, MachineSource, UsageSource, VolumeSource {
+export interface RouteOptions extends ArchiveSink, BuildSource, ImageSource, MachineSource, UsageSource, VolumeSource {
   logs: LogSource;
   debug: DebugSessions;
 }
@@ -78,6 +80,7 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   route('GET', '/v1/debug/:service/:instance', parseDebugPath, (...given) => options.debug.answer(...given));
   route('GET', '/v1/images/:id', parseImagePath, (...given) => answerImages(options, ...given));
   route('GET', '/v1/git/:stack?', parseGitPath, (_client, { stack }, request) => answerGit(options, stack, request));
+  route('GET', '/v1/builds/:stack', parseBuildsPath, (_client, stack, request) => answerBuilds(options, stack, request));
   route('GET', usagePath, exactly(usagePath), (_client, _path, _, response) => answerUsage(options, response));
   route('GET', `${usagePath}/:service`, parseHistoryPath, (_client, name, _, response) => answerUsage(options, response, name));
   route('GET', `${usagePath}/:service/calls`, parseCallsPath, (_client, name, _, response) => answerCalls(options, response, name));

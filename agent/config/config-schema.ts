@@ -114,6 +114,10 @@ export const schema: ConfigSchema = {
       keep_at_least_h: { type: 'integer', minimum: 0, maximum: 87_600, default: 1 },
       disk_percent: { type: 'integer', minimum: 1, maximum: 100, default: 80 },
     }),
+    builds: section({
+      memory_mb: { type: 'integer', minimum: 256, maximum: 10_000_000 },
+      disk_mb: { type: 'integer', minimum: 16, maximum: 100_000_000, default: 20_480 },
+    }),
     mesh: section({
       enabled: flag,
       command: { ...command, default: ['photoncloud-mesh-agent'] },

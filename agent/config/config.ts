@@ -4,6 +4,7 @@ import { type ClusterSection, type HealthSection, type LogSection, parseConfig, 
 import type { ContainerEngineName } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DriverName, NodePolicy } from '#model/core/generated.ts';
+import type { BuildSettings } from '#plan/images/stack-builds.ts';
 import type { ImageSettings } from '#plan/images/unused-images.ts';
 import type { UidRange } from '#plan/core/node/firewall-rules.ts';
 import { validate } from './config-validator.ts';
@@ -38,6 +39,8 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
   logs: { keep_h: number; keep_mb: number };
   /** Which unused images the agent removes. */
   images: ImageSettings;
+  /** The limits of the builds of stacks. */
+  builds: BuildSettings;
   mesh: {
     enabled: boolean;
     command: string[];

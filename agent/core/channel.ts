@@ -1,6 +1,9 @@
 // Grants requests for a websocket, through which a person uses a terminal or a tunnel.
+import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { type WebSocket, WebSocketServer } from 'ws';
+import type { GitEnd } from '#api/git-protocol.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { endSilent } from '#platform/net/end-silent.ts';
 
 const mostBytes = 1_000_000;
@@ -20,4 +23,34 @@ export function grantChannel(request: IncomingMessage): Promise<WebSocket> {
       resolve(channel);
     });
   });
+}
+
+/** Sends each chunk as one message, or as several if it is large. Throws `aborted` if the client has left. */
+export type Send = (chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>) => Promise<void>;
+
+const messageBytes = 500_000;
+
+/** Calls `answer` with the first message of a new channel, and ends the channel with its outcome. The signal fires if the client leaves. */
+export async function answerChannel(
+  upgrade: IncomingMessage,
+  answer: (text: string, send: Send, signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const [channel, gone] = [await grantChannel(upgrade), new AbortController()];
+  channel.once('close', () => gone.abort());
+  const end = (message: GitEnd): void => channel.send(JSON.stringify(message));
+  const send: Send = async (chunks) => {
+    for await (const chunk of chunks)
+      for (let at = 0; at < chunk.length; at += messageBytes)
+        if (await new Promise((resolve) => channel.send(chunk.subarray(at, at + messageBytes), resolve)))
+          throw new PhotonError('aborted', 'the client has left');
+  };
+  try {
+    await answer(String((await once(channel, 'message', gone))[0]), send, gone.signal);
+    end({ state: 'done' });
+  } catch (thrown) {
+    const { code, next } = asPhotonError(thrown);
+    end({ state: 'failed', code, message: asPhotonError(thrown).describe(), next });
+  } finally {
+    channel.close();
+  }
 }

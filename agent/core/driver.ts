@@ -6,6 +6,8 @@ import type { LocalPolicy } from './policy.ts';
 import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
+import type { CheckedBuild, StackBuildLimits } from '#plan/images/stack-builds.ts';
+import type { RegistryLogin } from '#registry/login-for-image.ts';
 import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
 import type { ComposeContainer, DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
 import type { OldContainer } from '#model/stacks/takeover.ts';
@@ -36,6 +38,35 @@ export interface OneShots {
   build(spec: UnitSpec, streams: OneShotStreams, signal: AbortSignal, use: (name: string) => Promise<void>): ReturnType<OneShots['run']>;
   /** Removes the containers of the selected orders. */
   remove(isSelected: (orderId: string) => boolean): Promise<void>;
+}
+
+/** The first of the 65,536 users and groups of a build. It is above the ranges that `useradd` and systemd give to containers. */
+export const builderUid = 0x7000_0000;
+
+/** One image of a stack. */
+export interface BuilderTask {
+  stack: string;
+  build: CheckedBuild;
+  dockerfile: Buffer;
+  /** The one beside the Dockerfile, with its name. */
+  dockerignore: Buffer | undefined;
+  secrets: readonly { id: string; value: Buffer }[];
+  logins: readonly RegistryLogin[];
+  limits: StackBuildLimits;
+  network: string;
+  /** A directory of `builderUid` that stays between the builds of the stack. */
+  cache: string;
+  /** Another one, with the context as `0.tar`, and the additional ones from `1.tar` on. */
+  work: string;
+}
+
+/** Builds images from Dockerfiles, apart from the engine's own images. */
+export interface ImageBuilder {
+  /**
+   * Unpacks the result, as `docker save` writes it, to `image` in the task's `work`. Throws `process_failed` with the last line if the
+   * build fails, `unsupported` if the machine lacks a program, and engine_*.
+   */
+  build(task: BuilderTask, print: (line: string) => void, signal: AbortSignal): Promise<void>;
 }
 
 /** The containers of Docker Compose that a stack replaces. Both methods can run again after an interruption, and throw engine_*. */
@@ -77,6 +108,7 @@ export interface Driver {
   /** The networks of other programs. Throws engine_*. */
   readonly externalNetworks?: { list(): Promise<ExternalNetwork[]> };
   readonly oneShots?: OneShots;
+  readonly builder?: ImageBuilder;
   storageDirectories?(): StorageDirectories;
 }
 

@@ -6,6 +6,7 @@ import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { whenAborted } from '#platform/promises.ts';
 import { configOf } from '#agent/testing/testbed.ts';
 import type { Progress } from '#agent/volumes/orders/handler.ts';
+import { BuildQueue } from './build-queue.ts';
 import { Builds } from './builds.ts';
 
 const id = `sha256:${'1'.repeat(64)}`;
@@ -16,6 +17,7 @@ function setUp(t: TestContext, codes: (number | undefined)[]) {
   const node = { started: [] as string[], hasNetwork: true, owners: [] as (string | undefined)[] };
   const builds = new Builds({
     clock,
+    queue: new BuildQueue(clock),
     config: configOf('node-1'),
     buildNetwork: () => (node.hasNetwork ? { name: 'bridge' } : undefined),
     pullImage: async () => undefined,

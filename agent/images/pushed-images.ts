@@ -73,10 +73,12 @@ export class PushedImages {
     return this.#follower.cleaner.ownerOf(id);
   }
 
-  /** Checks whether the node has the image for all stacks. It then counts as just pushed, because a service is about to name it. */
-  async keep(id: string): Promise<boolean> {
-    if (!(await this.#list()).includes(id) || this.#follower?.cleaner.isOpenTo(undefined, id) === false) return false;
-    await this.#follower?.cleaner.notePulled(id, id);
+  /** Checks whether the node has the image for a stack, or for all. It then counts as just pushed: a service is about to name it. */
+  async keep(id: string, stack?: string): Promise<boolean> {
+    // Only the cleaner knows whose it is.
+    if (stack !== undefined) this.ownerOf(id);
+    if (!(await this.#list()).includes(id) || this.#follower?.cleaner.isOpenTo(stack, id) === false) return false;
+    await this.#follower?.cleaner.notePulled(id, id, stack);
     return true;
   }
 
@@ -88,7 +90,7 @@ export class PushedImages {
   /** Calls `open` only if the node takes the image, and throws as `pushProblem` otherwise. `load` throws as `archiveOf`, and engine_*. */
   async receive(
     user: string,
-    request: PushRequest & { stack?: string | undefined },
+    request: PushRequest,
     open: (load: (sent: AsyncIterator<Buffer>) => Promise<void>) => Promise<void>,
   ): Promise<void> {
     const { disk, log, report, store } = this.#options;

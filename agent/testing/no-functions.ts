@@ -1,4 +1,5 @@
 // What an agent's API needs, for tests that use only a part of it. Knows no instances.
+import assert from 'node:assert/strict';
 import { DebugSessions } from '#agent/apps/debug/sessions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 
@@ -14,6 +15,8 @@ export const noFunctions = {
   images: { keep: refuse, receive: refuse },
   volumes: { has: refuse, list: refuse, remove: refuse },
   repositories: { admit: refuse, withCommit: refuse },
+  builds: { build: refuse, forget: refuse, lines: (): never => assert.fail('not part of this test') },
+  saved: undefined,
   archives: { add: refuse, find: refuse },
   debug: new DebugSessions({ log: silentLog, policy: () => ({}), find: () => Promise.resolve(undefined), report: refuse }),
 };

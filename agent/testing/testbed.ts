@@ -46,6 +46,7 @@ export function configOf(nodeId: string, change: Partial<AgentConfig> = {}): Age
     agent_api: { enabled: false, listen: '127.0.0.1:0' },
     logs: { keep_h: 0, keep_mb: 0 },
     images: { remove: true, keep_h: 168, keep_at_least_h: 1, disk_percent: 80 },
+    builds: { disk_mb: 20_480 },
     mesh: {
       enabled: true,
       command: ['mesh'],

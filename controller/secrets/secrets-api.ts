@@ -99,7 +99,10 @@ export class SecretsApi {
   async loginOf(nodeId: string, { registry, ...request }: LoginRequest): Promise<ClusterLogin> {
     const { clusterId, store, vault } = this.#options;
     if ('stack' in request) {
-      const [node, stack] = await Promise.all([store.get(keyOf(clusterId, 'node', nodeId)), store.get(keyOf(clusterId, 'stack', request.stack))]);
+      const [node, stack] = await Promise.all([
+        store.get(keyOf(clusterId, 'node', nodeId)),
+        store.get(keyOf(clusterId, 'stack', request.stack)),
+      ]);
       if (mayBuildFor(parseRecord(clusterId, 'node', node.kv), parseRecord(clusterId, 'stack', stack.kv)))
         return currentLogin(vault, registry, request.stack);
       throw denied(`the node ${nodeId} is no builder, or the stack ${request.stack} follows no repository`);

@@ -107,6 +107,8 @@ export interface PrivateDockerOptions {
   enter?: readonly string[];
   /** Whether the engine manages iptables, as usual. Only in a network namespace of its own; default false. */
   hasFirewall?: boolean;
+  /** `HOST:PORT` of a registry that needs no TLS, besides those on loopback. */
+  insecureRegistry?: string;
 }
 
 export interface PrivateDocker extends DockerEngineHandle {
@@ -229,6 +231,7 @@ class PrivateEngine implements PrivateDocker {
       'cgroup-parent': `/${kinds.docker}${this.#id}`,
       'default-address-pool': `base=10.20${this.#octet % 8}.0.0/16,size=24`,
       'shutdown-timeout': 5,
+      ...(this.#options.insecureRegistry && { 'insecure-registry': this.#options.insecureRegistry }),
     };
     return Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
   }

@@ -17,7 +17,7 @@ import { OpensslWorkshop } from './openssl.ts';
 import { startsRealPart } from './real-parts.ts';
 import { createScratch, freePort, type Scratch, startProgram, waitFor } from './scratch.ts';
 
-export type GitFile = string | Buffer | { symlink: string } | { executable: string } | { submodule: string };
+export type GitFile = string | Buffer | { symlink: string } | { executable: string | Buffer } | { submodule: string };
 
 export interface PushOptions {
   branch?: string;

@@ -47,7 +47,7 @@ Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(await runProgram('du', ['-sk', tree]))}
 Depends: libc6 (>= 2.34), libstdc++6, nftables, iproute2, mount
-Recommends: docker.io | docker-ce | moby-engine | podman, caddy, keepalived, git, openssh-client, rsync, restic, rclone, sqlite3, iputils-ping, bsdutils, conntrack
+Recommends: docker.io | docker-ce | moby-engine | podman, docker-buildx | docker-buildx-plugin | moby-buildx, caddy, keepalived, git, openssh-client, rsync, restic, rclone, sqlite3, iputils-ping, bsdutils, conntrack
 Suggests: wireguard-tools
 Description: ${summary}
  ${description}

@@ -50,6 +50,7 @@ export function openDockerDriver({ clock, config, files, log }: Omit<DriverConte
     externalNetworks: engine.externalNetworks,
     oldContainers: new DockerOldContainers({ ...common, secondWriters: engine.secondWriters }),
     oneShots: engine.oneShots,
+    ...(!socket.isPodman && { builder: engine.builder }),
     readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
     measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),
     openDebug: (policy, mayUse) => {

@@ -33,6 +33,7 @@ import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
 import { ContainerMounts, writtenBy } from './mounts.ts';
 import { DockerNetworks, type NetworkOptions } from './networks.ts';
+import { DockerBuilder } from './builder.ts';
 import { DockerOneShots } from './one-shots.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { fixedAddressOf, unitOf } from './observed-unit.ts';
@@ -140,6 +141,7 @@ export class DockerEngine implements ContainerEngine {
   readonly secondWriters: SecondWriters;
   readonly held: HeldStarts;
   readonly oneShots: DockerOneShots;
+  readonly builder: DockerBuilder;
   readonly #starts: StartQueue;
   readonly #configFiles: ConfigFiles;
   readonly #mounts: ContainerMounts;
@@ -219,6 +221,7 @@ export class DockerEngine implements ContainerEngine {
     });
     const [create, start] = [this.create.bind(this), this.#startInTurn.bind(this)];
     this.oneShots = new DockerOneShots({ ...options, docker: this.#work, stream: this.#stream, images: this.images, create, start });
+    this.builder = new DockerBuilder({ ...options, docker: this.#work, oneShots: this.oneShots });
     void holdOpen(options.sharedFiles ?? []);
   }
 

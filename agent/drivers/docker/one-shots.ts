@@ -1,5 +1,6 @@
 // Containers that run once: dumps, loads and hooks of an order, builds, and commands beside an app.
-// Guarantees: each passes the checks of an app's container. Docker keeps none of its output. It is removed with its unnamed volumes.
+// Guarantees: except with `runAs`, each passes the checks of an app's container. Docker keeps none of its output. It is removed with its
+// unnamed volumes.
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
@@ -25,6 +26,8 @@ export interface OneShotOptions {
   start: (id: string, found: Docker.ContainerInspectInfo) => Promise<void>;
 }
 
+type Starter = Pick<OneShotOptions, 'create' | 'start'>;
+
 const keptErrorBytes = 8192;
 
 /** Lists the paths that a container has changed, without those that the engine has created for it. */
@@ -38,7 +41,7 @@ async function changedIn(container: Docker.Container): Promise<string[]> {
 export class DockerOneShots implements OneShots {
   readonly #options: OneShotOptions;
   #starting = 0;
-  /** The `order` of each container of `runBeside` and `build`. */
+  /** The `order` of each container of `runBeside`, `build` and `runAs`. */
   readonly #beside = new Set<string | undefined>();
 
   constructor(options: OneShotOptions) {
@@ -105,19 +108,39 @@ export class DockerOneShots implements OneShots {
     }
   }
 
+  /** As `run`, for a container of the agent's own programs, which passes no check of an app. */
+  async runAs(
+    spec: UnitSpec,
+    body: Docker.ContainerCreateOptions,
+    streams: OneShotStreams,
+    signal: AbortSignal,
+  ): ReturnType<OneShots['run']> {
+    const { docker } = this.#options;
+    this.#beside.add(spec.order);
+    try {
+      return await this.run(spec, streams, signal, undefined, {
+        create: async () => (await docker.createContainer({ _query: {}, _body: body } as Docker.ContainerCreateOptions)).id,
+        start: async (id) => void (await docker.getContainer(id).start()),
+      });
+    } finally {
+      this.#beside.delete(spec.order);
+    }
+  }
+
   /** `onSuccess`: called before the removal, if the exit code is 0. */
   async run(
     spec: UnitSpec,
     { input, output }: OneShotStreams,
     signal: AbortSignal,
     onSuccess?: (container: Docker.Container) => Promise<void>,
+    starter: Starter = this.#options,
   ): ReturnType<OneShots['run']> {
     const remove = (): Promise<void> => this.#remove((order) => order === spec.order);
     let socket: Duplex | undefined;
     const end = (): void => void socket?.destroy();
     await remove();
     try {
-      const started = await this.#start(spec);
+      const started = await this.#start(spec, starter);
       ({ socket } = started);
       signal.addEventListener('abort', end);
       signal.throwIfAborted();
@@ -142,8 +165,8 @@ export class DockerOneShots implements OneShots {
     }
   }
 
-  async #start(spec: UnitSpec): Promise<{ container: Docker.Container; socket: Duplex }> {
-    const { create, start, stream } = this.#options;
+  async #start(spec: UnitSpec, { create, start }: Starter): Promise<{ container: Docker.Container; socket: Duplex }> {
+    const { stream } = this.#options;
     this.#starting++;
     try {
       const container = stream.getContainer(await create(spec));

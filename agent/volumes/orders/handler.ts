@@ -44,6 +44,8 @@ export interface OrderTools {
   unitOf: (app: OrderApp) => Unit | undefined;
   /** The bridge for builds, as the last pass has seen it. */
   buildNetwork: () => ReturnType<typeof buildNetworkOf>;
+  /** Keeps that bridge for a build without an order, until the returned function is called. */
+  holdBuildNetwork: () => () => void;
   /** Pulls an image that the order names, with the cluster's login, and checks it against the node's policy. */
   pullImage: (run: OrderRun, image: OrderImage) => Promise<void>;
 }

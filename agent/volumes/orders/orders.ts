@@ -55,6 +55,8 @@ export class Orders implements Part {
   #pass: PassResult | undefined;
   readonly #parse = oncePer((kv: KeyValue) => parseEntry(this.#options.clusterId, kv));
   #needsSweep = true;
+  /** Of `holdBuildNetwork`. */
+  #holders = 0;
 
   constructor(options: OrdersOptions) {
     this.#options = options;
@@ -67,6 +69,10 @@ export class Orders implements Part {
       marks,
       pullImage,
       buildNetwork: () => this.#pass && buildNetworkOf(this.#pass.snapshot),
+      holdBuildNetwork: () => {
+        this.#hold(1);
+        return () => this.#hold(-1);
+      },
       orderOf: (id) => this.#orders.get(id),
       ordersOf: (owner) => [...this.#orders.values()].filter((order) => order.owner === owner),
       grantOf: (service) => {
@@ -97,7 +103,12 @@ export class Orders implements Part {
   /** Checks whether a build is ordered, or its container may still run. */
   hasBuilds(): boolean {
     const orders = [...this.#read().valid.map(({ record }) => record), ...[...this.#work.values()].map(({ order }) => order)];
-    return orders.some(({ task }) => task === 'build');
+    return this.#holders > 0 || orders.some(({ task }) => task === 'build');
+  }
+
+  #hold(change: number): void {
+    this.#holders += change;
+    this.#options.onChange();
   }
 
   follow(pass: PassResult): void {

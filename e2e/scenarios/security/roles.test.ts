@@ -179,6 +179,8 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
     [relayPath('n', dataPath({ sources: ['shop_data'], projects: ['shop'], directory: '/' }))]: { role: 'operator', stacks: [] },
     '/v1/nodes/n/git/shop': { role: 'deployer', stacks: ownStack },
     '/v1/nodes/n/git': { role: 'deployer', stacks: [] },
+    '/v1/nodes/n/builds/shop': { role: 'deployer', stacks: ownStack },
+    [`/v1/nodes/n/images/sha256:${'a'.repeat(64)}?stack=shop`]: { role: 'deployer', stacks: ownStack },
     '/v1/nodes/n/external-networks': { role: 'operator', stacks: [] },
     '/v1/nodes/n/volumes': { role: 'viewer', stacks: [] },
     '/v1/nodes/n/system': { role: 'viewer', stacks: [] },

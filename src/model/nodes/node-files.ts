@@ -49,6 +49,8 @@ export function pathsOf(dataDir: string) {
     archives: `${dataDir}/archives`,
     /** The commits that a builder has fetched. */
     git: `${dataDir}/git`,
+    /** The caches and logs of the builds of stacks. */
+    builds: `${dataDir}/builds`,
     meshConfig: `${dataDir}/mtls-agent.d`,
     mesh: `${dataDir}/mesh`,
     certificates: `${dataDir}/mesh/certs`,

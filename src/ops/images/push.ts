@@ -115,7 +115,10 @@ function imageOnNodes(context: AgentsContext, holders: readonly Node[], image: {
     return { sizes, read: () => ({ [Symbol.asyncIterator]: () => messages }) };
   };
   const open = (signal = context.signal): Promise<ImageContent> =>
-    holders.reduce<Promise<ImageContent>>((tried, { node_id: node }) => tried.catch(() => openAt(node, signal)), Promise.reject(new Error()));
+    holders.reduce<Promise<ImageContent>>(
+      (tried, { node_id: node }) => tried.catch(() => openAt(node, signal)),
+      Promise.reject(new Error()),
+    );
   return { ...image, arch: holders[0]?.arch, open };
 }
 
@@ -126,7 +129,11 @@ function imageOnNodes(context: AgentsContext, holders: readonly Node[], image: {
  */
 export async function* sendBuiltImages(
   context: AgentsContext,
-  { built, findImage, stack }: { built: Readonly<Record<string, string>>; stack: string; findImage: ImagesContext['findImage'] | undefined },
+  {
+    built,
+    findImage,
+    stack,
+  }: { built: Readonly<Record<string, string>>; stack: string; findImage: ImagesContext['findImage'] | undefined },
   services: readonly Service[],
 ): AsyncGenerator<ImageEvent | WarningEvent> {
   const { instances, liveness, nodes } = (await readSnapshot(context)).snapshot.tables;

@@ -43,13 +43,22 @@ const forgetMs = 20_000;
  * build, or gets its result. Throws `process_failed`, `invalid_argument` or `too_large` if the commit can't be built; after any other
  * error, a retry may succeed.
  */
-export async function buildProject(context: AgentsContext, { node, project, remote, stack, variables }: BuildInput): Promise<ComposeBundle> {
+export async function buildProject(
+  context: AgentsContext,
+  { node, project, remote, stack, variables }: BuildInput,
+): Promise<ComposeBundle> {
   const { builds, bundle, commit } = project;
   if (builds.length === 0) return bundle;
   const checked = builds.map(checkBuild);
   const isUsed = ([name, value]: [string, string]): boolean =>
     checked.some(({ args, secrets }) => secrets.some((one) => one.name === name) || args.some(([, one]) => one.includes(value)));
-  const question: BuildQuestion = { type: 'build', remote, commit, builds, variables: Object.fromEntries(Object.entries(variables).filter(isUsed)) };
+  const question: BuildQuestion = {
+    type: 'build',
+    remote,
+    commit,
+    builds,
+    variables: Object.fromEntries(Object.entries(variables).filter(isUsed)),
+  };
   let text = '';
   await withAgents(context, (agents) =>
     withTimeLimit(context, patienceMs, async (signal) => {
@@ -66,7 +75,10 @@ export async function buildProject(context: AgentsContext, { node, project, remo
     throw new PhotonError('api_unreachable', `the agent of ${node} sent no valid answer`);
   });
   // `deployStack` finds them in the node's record.
-  await untilReported(context, images.map(({ id }) => ({ image: id, node_id: node, action: 'sent' })));
+  await untilReported(
+    context,
+    images.map(({ id }) => ({ image: id, node_id: node, action: 'sent' })),
+  );
   return {
     ...bundle,
     built: Object.fromEntries(images.map(({ id, image }) => [image, id])),
@@ -85,7 +97,9 @@ export async function* buildLog(
 ): AsyncGenerator<BuildOutput, void> {
   checkStackName(stack);
   if (!/^[0-9a-f]{0,64}$/.test(commit ?? ''))
-    throw new PhotonError('invalid_argument', `${JSON.stringify(commit)} is not the id of a commit`, { expected: 'its first hexadecimal digits' });
+    throw new PhotonError('invalid_argument', `${JSON.stringify(commit)} is not the id of a commit`, {
+      expected: 'its first hexadecimal digits',
+    });
   const [node, splitter] = [await chooseBuilder(context, stack), new LineSplitter(0, false)];
   const agents = await context.openAgents();
   try {

@@ -2,7 +2,7 @@
 // its deployments stay with the data.
 import { count } from '#model/core/count.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Service, Volume } from '#model/core/generated.ts';
+import type { Service, Stack, Volume } from '#model/core/generated.ts';
 import { deploymentsSecret, isOfDeployment, variablesSecret } from '#model/secrets/secrets.ts';
 import { refuseServerInUse } from '#ops/write/database-guards.ts';
 import { deleteFound } from '#ops/write/delete.ts';
@@ -11,6 +11,8 @@ import { isComplete, type Written } from '#ops/store/written.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { builtImagesOf } from '#plan/stacks/built-images.ts';
 import { refuseOthers } from './claim.ts';
+import type { AgentsContext } from '#ops/core/agents.ts';
+import { forgetBuilds } from './build.ts';
 import type { StackEvent } from './events.ts';
 import { changeStackRecord } from './record.ts';
 import { findStack, readStack } from './records.ts';
@@ -30,7 +32,7 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
  * @role deployer for stacks, changes
  */
 export async function* deleteStack(
-  context: SecretsContext,
+  context: SecretsContext | (SecretsContext & AgentsContext),
   { force, purge = false, stack }: { stack: string; force?: boolean; purge?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
   const isLeft = purge && ((await readOne(context, 'stack', [stack])) ?? (await secretNames(context, stack)).some(isOfRecord(stack)));
@@ -60,6 +62,7 @@ export async function* deleteStack(
   const failures = stays ? [] : yield* deleteRecord(context, stack, secrets);
   records.push(...failures);
   yield { type: 'deleted', records };
+  if ('openAgents' in context && isOfGit(record)) yield* forgetBuilds(context, stack);
   if (stays && record)
     yield { type: 'note', message: `Its history and variables stay with its data. To delete them: ${purgeCommand(stack)}` };
   const created = secrets.filter((name) => !isOfDeployment(name) && !isOfRecord(stack)(name));
@@ -69,7 +72,8 @@ export async function* deleteStack(
   const kept = volumes.filter(({ service }) => names.includes(service));
   if (kept.length > 0) for (const message of describeData(kept, recordsIn(services))) yield { type: 'note', message };
   const built = [...builtImagesOf(recordsIn(services)).keys()];
-  if (built.length > 0) yield { type: 'note', message: `To deploy the stack again, add --build if its files build ${built.join(', ')}` };
+  if (built.length > 0 && !isOfGit(record))
+    yield { type: 'note', message: `To deploy the stack again, add --build if its files build ${built.join(', ')}` };
   const shared = sharedWithOthers(kept, volumes);
   if (shared.length > 0) yield { type: 'warning', message: `Do not delete what other services use too: ${shared.join('; ')}` };
   const places = kept.map(
@@ -93,6 +97,11 @@ async function* deleteRecord(context: SecretsContext, stack: string, secrets: re
     yield { type: 'warning', message: `${problem}. To delete them: ${purgeCommand(stack)}` };
   }
   return [];
+}
+
+/** Checks whether a builder may have built for the stack. */
+function isOfGit(record: Stack | undefined): boolean {
+  return 'git' in (record?.source ?? {}) || (record?.deployments ?? []).some(({ origin }) => origin.type === 'commit');
 }
 
 /** Lists the data of other services in the same volumes or directories of a node. */

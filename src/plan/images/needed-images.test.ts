@@ -27,3 +27,15 @@ test('a record that could name an image and is unreadable makes the answer unkno
   invalid.set('x', { ...broken, kind: 'revision' });
   assert.equal(neededImages(cluster.tables), undefined);
 });
+
+test('the newest built images of each stack stay for a rollback, and no stack takes the room of another', () => {
+  const cluster = new ModelCluster();
+  const idOf = (number: number): string => `sha256:${String(number).padStart(64, '0')}`;
+  const deployment = { created_at: '2026-12-01T00:00:00Z', created_by: 'ada', origin: { type: 'commit' }, state: 'written' } as const;
+  const put = (stack: string, images: string[][]): void =>
+    cluster.put('stack', { stack, deployments: images.map((ids, at) => ({ ...deployment, number: 20 - at, built_images: ids })) }, stack);
+  put('greedy', [Array.from({ length: 300 }, (_, at) => idOf(100 + at))]);
+  put('shop', [[idOf(2)], [idOf(2)], [idOf(1)]]);
+  const needed = neededImages(cluster.tables);
+  assert.deepEqual([needed?.size, ...[1, 2, 100, 399].map((number) => needed?.has(idOf(number)))], [64, true, true, true, false]);
+});

@@ -76,7 +76,8 @@ export function registryWordsOf(dockerfile: string, { args, flags }: CheckedBuil
   const lines = dockerfile.split(/(?<!\\\r?)\n/).filter((line) => /^\s*(from\s|arg\s|#\s*syntax)|from=/i.test(line));
   // An argument is often a secret, which must not become the host in a request.
   const images = args.flatMap(([, value]) => (/^[\w-]+\.[\w.-]+(:\d+)?(\/|$)/.test(value) && imageReference.test(value) ? value : []));
-  return [...new Set(['docker.io', ...[...lines, ...images, ...flags].flatMap((text) => text.split(/:-|[\s="'/,{}]/))])];
+  const words = [...lines, ...images, ...flags].flatMap((text) => text.split(/:-|[\s="'/,{}]/));
+  return [...new Set(['docker.io', ...words.filter((word) => /\.|:\d{3,5}$/.test(word))])];
 }
 
 /** From the agent's configuration. */
@@ -109,7 +110,9 @@ export function stackBuildLimits(settings: BuildSettings, machine: { cpuMillicor
 /** Describes the limits for the log. `missing`: those that the machine can't enforce. */
 export function describeLimits({ cpuMillicores, diskBytes, memoryBytes, processes }: StackBuildLimits, missing: readonly string[]): string {
   const limits = { CPUs: cpuMillicores / 1000, memory: bytesText(memoryBytes), processes, disk: bytesText(diskBytes) };
-  const parts = Object.entries(limits).map(([name, value]) => `${name} ${missing.includes(name.replace('CPUs', 'CPU')) ? 'unlimited (no cgroup controller)' : value}`);
+  const parts = Object.entries(limits).map(
+    ([name, value]) => `${name} ${missing.includes(name.replace('CPUs', 'CPU')) ? 'unlimited (no cgroup controller)' : value}`,
+  );
   return `limits: ${parts.join(', ')}, time ${buildLimits.minutes} minutes`;
 }
 

@@ -101,6 +101,8 @@ const besideDocker = [
   '$(grep -qs Y /sys/module/apparmor/parameters/enabled && echo apparmor)',
   // From Debian 13 on, the command `docker` is a package of its own, which Docker only recommends too. Debian 12 has no such package.
   `$(LC_ALL=C apt-cache depends docker.io | sed -n 's/^ *Recommends: docker-cli$/docker-cli/p')`,
+  // A builder needs it. Debian 12 has no such package, and its `docker` builds without it.
+  '$(apt-cache madison docker-buildx | grep -q . && echo docker-buildx)',
   // Ubuntu's kernel lists its connections only to this program.
   'conntrack',
 ];

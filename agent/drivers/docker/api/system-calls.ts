@@ -53,23 +53,45 @@ export function allowWith(names: string, firstArguments: Record<string, number>)
   return Object.values(firstArguments).map((value) => allow(names, { args: [{ index: 0, op: 'SCMP_CMP_EQ', value }] }));
 }
 
+function profileOf(own: readonly object[], without: readonly string[] = []): string {
+  const allowed = words(Object.values(usual).join(' ')).filter((name) => !without.includes(name));
+  return `seccomp=${JSON.stringify({
+    defaultAction: 'SCMP_ACT_ERRNO',
+    archMap: [
+      { architecture: 'SCMP_ARCH_X86_64', subArchitectures: ['SCMP_ARCH_X86'] },
+      { architecture: 'SCMP_ARCH_AARCH64', subArchitectures: ['SCMP_ARCH_ARM'] },
+    ],
+    syscalls: [
+      // No filter can read their arguments. Without this rule, libseccomp would allow `socketcall` for every family, as a form of `socket`.
+      { names: ['socketcall', 'clone3'], action: 'SCMP_ACT_ERRNO', errnoRet: noSuchCall },
+      allow(allowed.join(' ')),
+      ...allowWith('socket socketpair', families),
+      ...allowWith('personality', personalities),
+      // In older kernels, a tracer can change a call after the filter has passed it.
+      allow('ptrace process_vm_readv process_vm_writev', { includes: { minKernel: '4.8' } }),
+      ...own,
+    ],
+  })}`;
+}
+
 /** An entry of `SecurityOpt`. */
-export const confinedCalls = `seccomp=${JSON.stringify({
-  defaultAction: 'SCMP_ACT_ERRNO',
-  archMap: [
-    { architecture: 'SCMP_ARCH_X86_64', subArchitectures: ['SCMP_ARCH_X86'] },
-    { architecture: 'SCMP_ARCH_AARCH64', subArchitectures: ['SCMP_ARCH_ARM'] },
+export const confinedCalls = profileOf([
+  allow('clone', { args: [{ index: 0, op: 'SCMP_CMP_MASKED_EQ', value: namespaceFlags, valueTwo: 0 }] }),
+  allow('chroot', { includes: { caps: ['CAP_SYS_CHROOT'] } }),
+  allow('kcmp pidfd_getfd process_madvise', { includes: { caps: ['CAP_SYS_PTRACE'] } }),
+]);
+
+const notSupported = 95;
+
+/** The same for a rootless Docker, which may also create containers. Its own profile takes these calls from the steps of a build. */
+export const builderCalls = profileOf(
+  [
+    allow(`chroot clone fsconfig fsmount fsopen mount mount_setattr move_mount open_tree pivot_root setdomainname sethostname setns umount2
+      unshare`),
+    // Without keyrings, `runc` continues.
+    { names: ['keyctl'], action: 'SCMP_ACT_ERRNO', errnoRet: noSuchCall },
+    // It would fill a disk before the agent can notice.
+    { names: ['fallocate'], action: 'SCMP_ACT_ERRNO', errnoRet: notSupported },
   ],
-  syscalls: [
-    // No filter can read their arguments. Without this rule, libseccomp would allow `socketcall` for every family, as a form of `socket`.
-    { names: ['socketcall', 'clone3'], action: 'SCMP_ACT_ERRNO', errnoRet: noSuchCall },
-    allow(Object.values(usual).join(' ')),
-    ...allowWith('socket socketpair', families),
-    ...allowWith('personality', personalities),
-    allow('clone', { args: [{ index: 0, op: 'SCMP_CMP_MASKED_EQ', value: namespaceFlags, valueTwo: 0 }] }),
-    // In older kernels, a tracer can change a call after the filter has passed it.
-    allow('ptrace process_vm_readv process_vm_writev', { includes: { minKernel: '4.8' } }),
-    allow('chroot', { includes: { caps: ['CAP_SYS_CHROOT'] } }),
-    allow('kcmp pidfd_getfd process_madvise', { includes: { caps: ['CAP_SYS_PTRACE'] } }),
-  ],
-})}`;
+  ['fallocate'],
+);

@@ -1,0 +1,43 @@
+// Answers requests about the builds of a stack; src/api/build-protocol.ts defines them.
+// Guarantees: sends an image only if the stack may run it.
+import type { IncomingMessage } from 'node:http';
+import { answerChannel } from '#agent/core/channel.ts';
+import type { SavedImages } from '#agent/images/saved-images.ts';
+import type { StackBuilds } from '#agent/images/stack-builds.ts';
+import { parseBuildQuestion } from '#api/build-protocol.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
+import type { GitSource } from './git.ts';
+import type { ImageSource } from './images.ts';
+
+export interface BuildSource extends GitSource, ImageSource {
+  builds: Pick<StackBuilds, 'build' | 'forget' | 'lines'>;
+  /** Undefined if no driver has images. */
+  saved: Pick<SavedImages, 'open'> | undefined;
+}
+
+/** A slow reader keeps others waiting. */
+const sendMs = 900_000;
+
+export function answerBuilds({ builds, images, policy, repositories, saved }: BuildSource, stack: string, upgrade: IncomingMessage) {
+  return answerChannel(upgrade, async (text, send, signal) => {
+    const asked = parseBuildQuestion(text);
+    if (asked.type === 'forget') return builds.forget(stack);
+    const refusal = functionRefusal(asked.type === 'log' ? 'logs' : 'push', policy());
+    if (refusal !== undefined) throw new PhotonError('policy_refused', refusal);
+    if (asked.type === 'build') {
+      await repositories.admit();
+      await send([Buffer.from(JSON.stringify(await builds.build(stack, asked)))]);
+    } else if (asked.type === 'log') {
+      for await (const lines of builds.lines(stack, asked, signal)) await send([Buffer.from(lines.map((line) => `${line}\n`).join(''))]);
+    } else {
+      if (!saved || !(await images.keep(asked.id, stack))) throw new PhotonError('not_found', 'this node does not have the image');
+      await saved.open(asked.id, signal, async (content) => {
+        const late = setTimeout(() => upgrade.socket.destroy(), sendMs);
+        await send([Buffer.from(content.sizes.join())])
+          .then(() => send(content.read()))
+          .finally(() => clearTimeout(late));
+      });
+    }
+  });
+}

@@ -1,0 +1,282 @@
+// Builds the images of a stack's commit. Each becomes a pushed image of this node that is private to the stack.
+// Guarantees: a build continues without its caller. The same request joins it, or gets its result while the node has the images. Another
+// request of the stack cancels it. Its log has a size limit, and neither a long variable of the request nor a control character.
+import { createWriteStream } from 'node:fs';
+import { chown } from 'node:fs/promises';
+import { pipeline } from 'node:stream/promises';
+import { plainText } from '#api/agent-protocol.ts';
+import type { BuildQuestion, BuildRequest, BuiltImages } from '#api/build-protocol.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Node } from '#model/core/generated.ts';
+import { ownField, parseJsonObject } from '#model/core/json.ts';
+import { pushProblem } from '#plan/images/pushes.ts';
+import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
+import { checkBuild, type CheckedBuild, registryWordsOf, type StackBuildLimits } from '#plan/images/stack-builds.ts';
+import { lacksArchitecture } from '#plan/placement/constraints.ts';
+import { isRegistryHost } from '#plan/secrets/registry-logins.ts';
+import type { Clock, ClusterLogin, Log } from '#platform/ports.ts';
+import { RegistryClient } from '#registry/client.ts';
+import type { RegistryLogin } from '#registry/login-for-image.ts';
+import { dockerConfigDirectory, findLogin } from '#registry/logins.ts';
+import { volumesIn } from '#registry/protocol.ts';
+import { builderUid, type BuilderTask, type ImageBuilder } from '#agent/core/driver.ts';
+import type { CommitFiles } from '#agent/git/commit-files.ts';
+import type { OrderTools } from '#agent/volumes/orders/handler.ts';
+import { BuildFiles, type BuildRecord, type BuiltImage } from './build-files.ts';
+import type { BuildQueue } from './build-queue.ts';
+import type { PushedImages } from './pushed-images.ts';
+
+type BuildSource = Pick<CommitFiles, 'archive' | 'read'>;
+
+export interface StackBuildOptions {
+  clock: Clock;
+  log: Log;
+  directory: string;
+  arch: Node['arch'];
+  limits: StackBuildLimits;
+  /** Undefined if no driver can build. */
+  builder: ImageBuilder | undefined;
+  queue: BuildQueue;
+  pushed: Pick<PushedImages, 'keep' | 'receive'>;
+  withCommit: <R>(
+    source: Pick<BuildRequest, 'commit' | 'remote'> & { stack: string },
+    signal: AbortSignal,
+    use: (files: BuildSource) => Promise<R>,
+  ) => Promise<R>;
+  loginOf: (stack: string, registry: string, signal: AbortSignal) => Promise<RegistryLogin | undefined>;
+}
+
+type BuildTools = Pick<OrderTools, 'buildNetwork' | 'holdBuildNetwork'>;
+
+const mostRegistries = 32;
+const pollMs = 200;
+const longestLine = 2000;
+/** In characters. */
+const largestLog = 2 * 1024 ** 2;
+/** A shorter value, such as `true`, would hide ordinary words. */
+const shortestHidden = 8;
+
+/** Returns the login that a pull would use; undefined if there is none, or if its registry would send it to a token service without TLS. */
+export async function findBuildLogin(registry: string, ofCluster: ClusterLogin, signal: AbortSignal): Promise<RegistryLogin | undefined> {
+  if (ofCluster.login && (await new RegistryClient().exposes(registry, ofCluster.login))) return undefined;
+  return (await findLogin(registry, ofCluster, dockerConfigDirectory(), signal)).login;
+}
+
+/** The build of one request, with its log. */
+class Job {
+  readonly stop = new AbortController();
+  readonly lines: string[] = [];
+  /** The number of lines that were dropped from the beginning. */
+  dropped = 0;
+  isOver = false;
+  readonly stack: string;
+  readonly key: string;
+  readonly request: BuildRequest;
+  readonly #hidden: string[];
+  #size = 0;
+
+  constructor(stack: string, request: BuildRequest) {
+    this.stack = stack;
+    this.request = request;
+    this.key = sha256Hex(JSON.stringify([request.remote.url, request.commit, request.builds, request.variables]));
+    const parts = Object.values(request.variables).flatMap((value) => value.split(/\r?\n/));
+    this.#hidden = parts.filter((part) => part.length >= shortestHidden).sort((a, b) => b.length - a.length);
+  }
+
+  shown(text: string): string {
+    return plainText(this.#hidden.reduce((line, value) => line.replaceAll(value, '***'), text)).slice(0, longestLine);
+  }
+
+  readonly print = (text: string): void => {
+    const line = this.shown(text);
+    this.lines.push(line);
+    // A line also takes memory if it is empty.
+    const sizeOf = (one: string): number => one.length + 32;
+    this.#size += sizeOf(line);
+    if (this.#size <= largestLog) return;
+    for (const old of this.lines.splice(0, this.lines.length >> 1)) {
+      this.#size -= sizeOf(old);
+      this.dropped++;
+    }
+  };
+}
+
+const droppedLine = '(lines are missing here: the log is too long)';
+
+export class StackBuilds {
+  readonly #options: StackBuildOptions;
+  readonly #files: BuildFiles;
+  /** The last job of each stack, until it has ended. */
+  readonly #running = new Map<string, { job: Job; ended: Promise<BuiltImages> }>();
+  #tools: BuildTools | undefined;
+
+  constructor(options: StackBuildOptions) {
+    this.#options = options;
+    this.#files = new BuildFiles(options.directory, options.limits.diskBytes, options.clock);
+  }
+
+  /** Connects the builds to the agent's loop, which creates their bridge. */
+  useOrders(tools: BuildTools): void {
+    this.#tools = tools;
+  }
+
+  /** Throws `process_failed` or `invalid_argument` if the commit can't be built. Any other error is one of this node. */
+  build(stack: string, request: BuildRequest): Promise<BuiltImages> {
+    const job = new Job(stack, request);
+    const before = this.#running.get(stack);
+    if (before?.job.key === job.key && !before.job.stop.signal.aborted) return before.ended;
+    const ended = this.#cancel(stack)
+      .then(() => this.#run(job))
+      .finally(() => {
+        job.isOver = true;
+        if (this.#running.get(stack)?.job === job) this.#running.delete(stack);
+      });
+    this.#running.set(stack, { job, ended });
+    return ended;
+  }
+
+  /** Yields the lines of the newest build whose commit begins with `commit`; with `follow`, until it ends. Throws `not_found`. */
+  async *lines(
+    stack: string,
+    { commit = '', follow }: Omit<BuildQuestion & { type: 'log' }, 'type'>,
+    signal: AbortSignal,
+  ): AsyncGenerator<string[]> {
+    const { job } = this.#running.get(stack) ?? {};
+    if (!job?.request.commit.startsWith(commit)) {
+      const record = await this.#files.read(stack, commit);
+      if (!record) throw new PhotonError('not_found', `this builder has no build of ${stack}${commit && ` at ${commit}`}`);
+      return yield record.lines;
+    }
+    for (let next = 0, isLast = false; !isLast; ) {
+      isLast = follow !== true || job.isOver;
+      const lines = [...(next < job.dropped ? [droppedLine] : []), ...job.lines.slice(Math.max(0, next - job.dropped))];
+      next = job.dropped + job.lines.length;
+      yield lines;
+      if (!isLast) await this.#options.clock.sleep(pollMs, signal);
+    }
+  }
+
+  /** Cancels the build of a stack, and removes its cache and its logs. */
+  async forget(stack: string): Promise<void> {
+    await this.#cancel(stack);
+    await this.#files.forget(stack);
+  }
+
+  async #cancel(stack: string): Promise<void> {
+    const { ended, job } = this.#running.get(stack) ?? {};
+    job?.stop.abort();
+    await ended?.catch(() => undefined);
+  }
+
+  async #run(job: Job): Promise<BuiltImages> {
+    const { key, request, stack } = job;
+    await this.#files.claim(stack, request.remote.url);
+    const kept = await this.#files.read(stack, request.commit);
+    if (kept?.key === key && kept.built) {
+      const present = await Promise.all(Object.values(kept.built).map(({ id }) => this.#options.pushed.keep(id, stack)));
+      if (present.every(Boolean)) return kept.built;
+    }
+    const record: Omit<BuildRecord, 'lines'> = { key };
+    try {
+      return (record.built = await this.#buildAll(job));
+    } catch (thrown) {
+      const { code, message, next } = job.stop.signal.aborted
+        ? new PhotonError('conflict', 'the build was cancelled')
+        : asPhotonError(thrown);
+      job.print(message);
+      throw new PhotonError(code, job.shown(message), { next });
+    } finally {
+      await this.#files
+        .write(stack, request.commit, { ...record, lines: [...(job.dropped > 0 ? [droppedLine] : []), ...job.lines] })
+        .catch((error: unknown) => this.#options.log.warn({ err: error, stack }, 'could not save the log of a build'));
+    }
+  }
+
+  async #buildAll(job: Job): Promise<BuiltImages> {
+    const { builder, queue, withCommit } = this.#options;
+    const { request, stack, stop } = job;
+    const builds = request.builds.map((one) => ({ build: checkBuild(one), inline: one.dockerfile }));
+    const tools = this.#tools;
+    if (!builder)
+      throw new PhotonError('unsupported', 'could not build: this builder has no Docker', { next: 'Give the role to a node with Docker' });
+    if (!tools) throw new PhotonError('conflict', 'could not build: the agent is starting');
+    const built: BuiltImages = {};
+    const release = tools.holdBuildNetwork();
+    try {
+      for (const { build, inline } of builds) {
+        const { image } = build;
+        job.print(`building ${image} from commit ${request.commit}`);
+        for (const flag of new Set(build.ignored)) job.print(`ignoring ${flag}: the builder has its own cache`);
+        const run = (network: string, signal: AbortSignal) =>
+          this.#files.use(
+            stack,
+            signal,
+            async (places, ended) => {
+              const inputs = await withCommit({ ...request, stack }, ended, (files) =>
+                this.#collect(job, build, inline, files, places.work, ended),
+              );
+              await builder.build({ ...inputs, ...places, stack, build, network, limits: this.#options.limits }, job.print, ended);
+            },
+            (result) => this.#load(stack, image, result),
+          );
+        built[image] = await queue.run({ ...tools, stack, signal: stop.signal, show: job.print }, run).catch((thrown: unknown) => {
+          const { code, message, next } = asPhotonError(thrown);
+          throw new PhotonError(code, `could not build ${image}: ${message}`, { next });
+        });
+        job.print(`built ${image} as ${built[image].id}`);
+      }
+      return built;
+    } finally {
+      release();
+    }
+  }
+
+  /** Writes the contexts to `work`, and returns the other inputs. */
+  async #collect(
+    { request, stack }: Job,
+    build: CheckedBuild,
+    inline: string | undefined,
+    files: BuildSource,
+    work: string,
+    signal: AbortSignal,
+  ): Promise<Pick<BuilderTask, 'dockerfile' | 'dockerignore' | 'logins' | 'secrets'>> {
+    const missing = (what: string, next?: string): never => {
+      throw new PhotonError('invalid_argument', `${what} is missing`, { next });
+    };
+    for (const [at, path] of [build.context, ...build.contexts.map(([, one]) => one)].entries()) {
+      await pipeline(files.archive(path), createWriteStream(`${work}/${at}.tar`), { signal });
+      await chown(`${work}/${at}.tar`, builderUid, builderUid);
+    }
+    const path = build.dockerfile ?? `${build.context}/Dockerfile`;
+    const found = path === '-' ? Buffer.from(inline ?? '') : await files.read(path);
+    const dockerfile = found ?? (await files.read(path.replace(/\/Dockerfile$/, '/dockerfile'))) ?? missing(path);
+    const secrets = [];
+    for (const { from, id, name } of build.secrets) {
+      const value = from === 'src' ? await files.read(name) : ownField(request.variables, name);
+      const next = from === 'env' ? `Set it with: photoncloud-ctl stack set-env ${stack} ${name}` : undefined;
+      secrets.push({ id, value: Buffer.from((value as Buffer | string | undefined) ?? missing(`${name}, for the secret ${id},`, next)) });
+    }
+    // On the loopback of a build, its own steps would get the login.
+    const hosts = registryWordsOf(dockerfile.toString(), build).filter((word) => isRegistryHost(word) && !isLoopbackRegistry(word));
+    const logins = [];
+    for (const host of hosts.slice(0, mostRegistries)) logins.push((await this.#options.loginOf(stack, host, signal)) ?? []);
+    const dockerignore = path === '-' ? undefined : await files.read(`${path}.dockerignore`);
+    return { dockerfile, dockerignore, secrets, logins: logins.flat() };
+  }
+
+  /** Gives the engine a built image, with the checks of a push. */
+  async #load(stack: string, name: string, { config, id, read, sizes }: BuiltImage): Promise<BuiltImages[string]> {
+    const { arch, pushed } = this.#options;
+    const other = String(parseJsonObject(config)?.['architecture']);
+    if (lacksArchitecture({ ...(arch && { arch }) }, [other]))
+      throw new PhotonError('invalid_argument', `the image is for ${other.slice(0, 20)}, and the builder is ${arch}`);
+    const tooLarge = pushProblem({ sizes, arriving: [], present: 0, disk: undefined });
+    if (tooLarge) throw new PhotonError('too_large', tooLarge.message);
+    if (!(await pushed.keep(id, stack)))
+      await pushed.receive(`stack ${stack}`, { id, name, sizes, stack }, (load) =>
+        load(read()[Symbol.asyncIterator]() as AsyncIterator<Buffer>),
+      );
+    return { id, volumes: volumesIn(config) };
+  }
+}

@@ -1,0 +1,83 @@
+// A builder builds the commits of a stack behind the firewall of its node, and its images outlive it.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { after, afterEach, before, test } from 'node:test';
+import { failNodes } from '#e2e/harness/cluster.ts';
+import { type GitServer, startGitServer } from '#e2e/harness/git-server.ts';
+import { readRecord } from '#e2e/harness/records.ts';
+import type { Node, Service } from '#model/core/generated.ts';
+import { serveMetadata } from './cloud.ts';
+import { type InstalledCluster, installCluster } from './cluster.ts';
+import type { Machine } from './machine.ts';
+import { hasControllers } from './systems.ts';
+
+let cluster: InstalledCluster;
+let [one, builder] = [] as unknown as [Machine, Machine];
+let git: GitServer;
+
+before(async () => {
+  cluster = await installCluster({ name: 'stack-builds', machines: [{ agent: { policy: { git: false } } }, { roles: 'builder' }] });
+  [one, builder] = [cluster.first, cluster.machine(2)];
+  git = await startGitServer(cluster.net.gateway);
+  await builder.must('mkdir -p /etc/ssl/certs; cat >>/etc/ssl/certs/ca-certificates.crt', { input: git.caPem });
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(async () => {
+  await git?.stop();
+  await cluster?.stop();
+});
+
+async function ctl(...args: string[]): Promise<string> {
+  const { code, stderr, stdout } = await cluster.admin.ctl(args);
+  assert.equal(code, 0, stdout + stderr);
+  return stdout + stderr;
+}
+
+/** Deploys a commit whose page is the output of a step. Returns what the command prints. */
+async function deploy(step: string, node: Machine): Promise<string> {
+  const Dockerfile = `FROM scratch
+COPY busybox /bin/busybox
+RUN ["/bin/busybox", "--install", "-s", "/bin"]
+RUN mkdir /www; { ${step}; } >/www/page
+CMD trap exit TERM; httpd -f -p 8080 -h /www & wait
+`;
+  const compose = `services: { web: { build: ., expose: [8080], deploy: { placement: { constraints: [node.id == ${node.name}] } } } }`;
+  await git.push('public-shop', { Dockerfile, 'compose.yaml': compose, busybox: { executable: readFileSync('/bin/busybox') } });
+  return ctl('stack', 'deploy', 'shop', '--from', git.httpsUrl('public-shop'));
+}
+
+const web = '$(docker ps --quiet --latest --filter label=photoncloud.service=shop-web)';
+const pageOn = (machine: Machine): Promise<string> => machine.must(`docker exec ${web} cat /www/page`);
+
+test('a second node has the image before the deployment, even if only the builder may run it', async () => {
+  const printed = await deploy('echo first', builder);
+  if (hasControllers) assert.match(printed, /limits: CPUs [\d.]+, memory [\d.]+ .iB, processes 2048/);
+  assert.equal(await pageOn(builder), 'first\n');
+  const image = (await readRecord<Service>(cluster, 'services/shop-web'))?.run?.image ?? '';
+  assert.deepEqual((await readRecord<Node>(cluster, `nodes/${one.name}`))?.images, [image]);
+  const { pulled } = JSON.parse(await one.read('/var/lib/photoncloud/state/images.json')) as {
+    pulled: { id: string; stacks?: string[] }[];
+  };
+  assert.deepEqual(pulled.find(({ id }) => id === image)?.stacks, ['shop']);
+});
+
+test('a step of a build reaches other machines, but neither metadata, nor a service, nor the port of an app on its node', async () => {
+  await serveMetadata(builder, ['169.254.169.254']);
+  const inspect = (template: string) => builder.must(`docker inspect -f '${template}' ${web}`).then((text) => text.trim());
+  const address = await inspect('{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}');
+  const [, port = assert.fail()] = /:(\d+)$/m.exec(await builder.must(`docker port ${web}`)) ?? [];
+  const targets = [`${one.ip} 22`, '169.254.169.254 80', `${address} 8080`, `127.0.0.1 ${port}`, `${builder.ip} ${port}`];
+  const step = `for target in ${targets.map((text) => `'${text}'`).join(' ')}; do nc -w 3 $target -e true && echo open || echo closed; done`;
+  await deploy(step, one);
+  assert.equal(await pageOn(one), 'open\nclosed\nclosed\nclosed\nclosed\n');
+  await builder.waitFor('the bridge to go', async () => (await builder.must('docker network ls -q --filter name=_builds')) === '');
+});
+
+test('after the loss of the builder, a rollback has its image', async () => {
+  await deploy('echo last', one);
+  assert.match(await ctl('stack', 'logs', 'shop', '--build'), /CACHED[^]*echo last/);
+  await builder.cutPower();
+  await failNodes(cluster, cluster.admin.ctl, [builder.name]);
+  await ctl('stack', 'rollback', 'shop', '--wait');
+  assert.match(await pageOn(one), /^open\n/);
+});

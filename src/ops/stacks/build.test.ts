@@ -1,0 +1,85 @@
+// From the builds of a commit to the nodes that have its images.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { packBundle } from '#compose/bundle.ts';
+import type { Node } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { MemoryAgents, putAlive } from '#ops/testing/agents.ts';
+import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
+import { noDirectories } from '#ops/testing/directories.ts';
+import { buildLog, buildProject } from './build.ts';
+import { deleteStack } from './delete.ts';
+import { deployStack } from './deploy.ts';
+
+const commit = '1'.repeat(40);
+
+async function clusterOf(nodes: Record<string, Partial<Node>>) {
+  const agents = new MemoryAgents(Object.fromEntries(Object.keys(nodes).map((id) => [id, {}])));
+  const findImage = () => Promise.reject(new Error('the caller has no images'));
+  const context = { directories: noDirectories, ...opContext(), openAgents: agents.openAgents, findImage };
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
+  const report = async (): Promise<void> => {
+    for (const [id, fields] of Object.entries(nodes))
+      await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', images: agents.nodes[id]?.images ?? [], ...fields });
+  };
+  await report();
+  for (const id of Object.keys(nodes)) await putAlive(context, id);
+  const build = (keys: string, variables: Record<string, string> = {}) => {
+    const text = `services: { web: { image: app, expose: [80], ${keys} } }\nsecrets: { key: { environment: KEY } }`;
+    const read = (path: string) => (path === '/repository/compose.yaml' ? { kind: 'file' as const, text } : undefined);
+    const request = { names: ['compose.yaml'], directory: '/repository', env_files: [], profiles: [] };
+    const project = { commit, ...packBundle(request, { home: '/', variables: new Map(Object.entries(variables)), read }, 'shop') };
+    return settle(
+      context,
+      buildProject(context, { stack: 'shop', node: 'builder', remote: { url: 'https://git.example/a' }, project, variables }),
+    );
+  };
+  const deploy = (bundle: Awaited<ReturnType<typeof build>>) =>
+    settle(context, collect(deployStack(context, { stack: 'shop', bundle, origin: { type: 'commit', commit } })));
+  return { agents, build, context, deploy, report };
+}
+
+const builder = { roles: ['builder'], arch: 'amd64' } satisfies Partial<Node>;
+
+test('before a deployment a second node has the built image, for its stack only, and stack delete removes the log', async (t) => {
+  const others: Record<string, Partial<Node>> = {
+    arm: { arch: 'arm64' },
+    barred: { policy: { registries: ['docker.io'] } },
+    spare: {},
+    third: {},
+  };
+  const { agents, build, context, deploy, report } = await clusterOf({ builder, ...others });
+  const pushes = t.mock.method(agents, 'pushImage');
+  const bundle = await build('build: ., deploy: { placement: { constraints: [node.id == builder] } }');
+  await assert.rejects(deploy(bundle), { code: 'image_missing', message: /no running node has the image app/ });
+  assert.equal((await context.store.get(keyOf('demo', 'service', 'shop-web'))).kv, undefined);
+  await report();
+  await deploy(bundle);
+  const sent = pushes.mock.calls.map(({ arguments: [node, { id, stack }] }) => [node, id, stack]);
+  assert.deepEqual([sent, agents.opened], [[['spare', bundle.built?.['app'], 'shop']], 0]);
+
+  const log = async () => (await collect(buildLog(context, { stack: 'shop' }))).events.map(({ text }) => text);
+  assert.deepEqual(await log(), [`building app from commit ${commit}`]);
+  await settle(context, collect(deleteStack(context, { stack: 'shop', force: true })));
+  await assert.rejects(log(), { code: 'not_found' });
+});
+
+test('a builder gets only the variables that its builds use, and no build that it would refuse', async (t) => {
+  const { agents, build } = await clusterOf({ builder });
+  const asked = t.mock.method(agents, 'builds');
+  await assert.rejects(build('build: { context: ., network: host }'), { code: 'invalid_argument' });
+  await build('build: { context: ., args: [TOKEN], secrets: [key] }', { TOKEN: 'token', KEY: 'key-value', PASSWORD: 'password' });
+  const variables = asked.mock.calls.map(({ arguments: [, , question] }) => question.type === 'build' && question.variables);
+  assert.deepEqual(variables, [{ TOKEN: 'token', KEY: 'key-value' }]);
+});
+
+test('a wrong answer of a builder is no image, and its log changes no terminal', async (t) => {
+  const { agents, build, context } = await clusterOf({ builder });
+  const log = async () => (await collect(buildLog(context, { stack: 'shop' }))).events.map(({ text }) => text);
+  agents.nodes['builder'] = { buildLog: ['\u001b[2Jstep'] };
+  assert.deepEqual(await log(), [' [2Jstep']);
+  t.mock.method(agents, 'builds', async function* () {
+    yield Buffer.from(JSON.stringify({ app: { id: 'registry.example/other:1', volumes: [] } }));
+  });
+  await assert.rejects(build('build: .'), /sent no valid answer/);
+});

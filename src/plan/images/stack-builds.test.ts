@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { cachesToRemove, checkBuild, describeLimits, diskShortage, registryWordsOf, stackBuildLimits } from './stack-builds.ts';
+
+const gibibyte = 1024 ** 3;
+const check = (...args: string[]) => checkBuild({ image: 'app', args: ['--tag=app', ...args, '/repository/web'] });
+
+test('the usual keys of a build pass, and its paths are kept apart from its flags', () => {
+  const flags = ['--target=last', '--no-cache', '--network=none', '--build-context=base=docker-image://base'];
+  const secrets = ['--secret=id=key,env=KEY', '--secret=id=file,src=/repository/a,src=/etc/shadow'];
+  const others = ['--build-arg=A=b=c', '--file=/repository/web/../Dockerfile', '--build-context=lib=/repository/lib'];
+  assert.deepEqual(check(...flags, ...secrets, ...others, '--network=default', '--cache-to=type=local,dest=/run'), {
+    image: 'app',
+    flags: ['--tag=app', ...flags],
+    args: [['A', 'b=c']],
+    context: '/repository/web',
+    dockerfile: '/repository/Dockerfile',
+    contexts: [['lib', '/repository/lib']],
+    secrets: [
+      { id: 'key', from: 'env', name: 'KEY' },
+      { id: 'file', from: 'src', name: '/repository/a,src=/etc/shadow' },
+    ],
+    ignored: ['--cache-to'],
+  });
+});
+
+test('a build gets no network of the machine, no entitlement, and no path outside its repository', () => {
+  for (const arg of [
+    '--network=host',
+    '--allow=security.insecure',
+    '--ssh=default',
+    '--output=type=local,dest=/run',
+    '--label',
+    '/run',
+    '--file=/repository/../run/script',
+    '--file=Dockerfile',
+    '--build-context=home=/run/home',
+    '--build-context=home=oci-layout:///cache',
+    '--build-context=a=/run=/repository',
+    '--secret=id=a,src=/repository-other/key',
+    '--secret=id=a,type=file,env=A',
+    '--secret=id=a\n,env=A',
+    '--build-arg=A=\0',
+  ])
+    assert.throws(() => check(arg), { code: 'invalid_argument', message: /^could not build app: a builder does not allow / }, arg);
+  for (const context of ['/', '.', 'https://git.example/app.git'])
+    assert.throws(() => checkBuild({ image: 'app', args: [context] }), /a context outside the repository/);
+});
+
+test('the registries of a build are found in its Dockerfile and its arguments, but not in its commands or secrets', () => {
+  const dockerfile =
+    '# syntax=a.example/front\nARG B\nFROM \\\n ${B:-b.example}/app\nCOPY --from=c.example:5000/lib / /\nRUN get x.example';
+  const words = registryWordsOf(dockerfile, check('--build-arg=B=d.example/team', '--build-arg=KEY=secret.example/A+b'));
+  assert.deepEqual(words, ['docker.io', 'a.example', 'b.example', 'c.example:5000', 'd.example']);
+});
+
+test('a build gets half of its machine, and its log says which limit the machine lacks', () => {
+  const limits = stackBuildLimits({ disk_mb: 20_480 }, { cpuMillicores: 8000, memoryBytes: 16 * gibibyte });
+  assert.equal(describeLimits(limits, []), 'limits: CPUs 4, memory 8 GiB, processes 2048, disk 20 GiB, time 30 minutes');
+  assert.match(describeLimits(limits, ['CPU']), /CPUs unlimited \(no cgroup controller\), memory 8 GiB/);
+  const small = stackBuildLimits({ disk_mb: 1024, memory_mb: 1024 }, { cpuMillicores: 1000, memoryBytes: gibibyte });
+  assert.deepEqual([small.cpuMillicores, small.memoryBytes], [1000, gibibyte]);
+});
+
+test('a build leaves space and inodes for apps, and the least recently used caches go first', () => {
+  const free = { bytes: 2.5 * gibibyte, inodes: 0.5 };
+  assert.deepEqual(
+    [diskShortage(free, 'runs'), diskShortage(free, 'begins')],
+    [undefined, 'the disk of the builder has less than 3 GiB free'],
+  );
+  assert.match(diskShortage({ ...free, bytes: gibibyte }, 'runs') ?? '', /less than 2 GiB/);
+  assert.match(diskShortage({ ...free, inodes: 0.01 }, 'runs') ?? '', /inodes/);
+  const caches = Object.entries({ old: 4, used: 4, new: 4, huge: 11 }).map(([stack, bytes], usedAtMs) => ({ stack, bytes, usedAtMs }));
+  assert.deepEqual(cachesToRemove(caches, 10), ['huge', 'old']);
+});

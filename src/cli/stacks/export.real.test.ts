@@ -5,8 +5,9 @@ import { chmodSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { test } from 'node:test';
 import { ensureDocker } from '#e2e/harness/dockerd.ts';
-import { demoImages, ensureImages } from '#e2e/harness/images.ts';
+import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
+import { collect } from '#ops/testing/context.ts';
 import { expect } from '#cli/testing/people.ts';
 import { stackProject } from '#cli/testing/stack-project.ts';
 
@@ -52,25 +53,22 @@ secrets: { key: { file: ./key } }`,
 
 test('a container of an exported stack has the variables of the stack, its files and its directories', async (t) => {
   const engine = await ensureDocker();
-  await ensureImages(engine);
+  t.after(() => engine.stop());
+  await ensureBenchImage(engine);
   const { context, deploy, root, stack, write } = await stackProject(t);
-  const script = `const { readFileSync: read, statSync: stat } = require('node:fs');
-console.log(JSON.stringify({ env: process.env, text: String(read('/site.conf')), mode: stat('/app/bin/run').mode & 0o777 }));`;
-  write({ 'app/bin/run': script, 'site.conf': 'port 80', '.env': '# The shop\nHOST=local\nURL=https://${HOST}/\nPLAIN=old\n' });
+  const script = '#!/busybox sh\n/busybox cat /site.conf /proc/self/environ\n';
+  write({ 'app/bin/run': script, 'site.conf': 'PORT=80\n', '.env': '# The shop\nHOST=local\nURL=https://${HOST}/\nPLAIN=old\n' });
   chmodSync(join(root, 'shop/app/bin/run'), 0o755);
-  const keys = 'entrypoint: [node, /app/bin/run], env_file: .env, volumes: ["./app:/app:ro", "./site.conf:/site.conf:ro"]';
-  await deploy({ 'compose.yaml': `services: { web: { image: "${demoImages[0]}", network_mode: none, ${keys} } }` });
+  const keys = 'entrypoint: [/app/bin/run], env_file: .env, volumes: ["./app:/app:ro", "./site.conf:/site.conf:ro"]';
+  await deploy({ 'compose.yaml': `services: { web: { image: "${benchImage}", network_mode: none, ${keys} } }` });
   for (const [name, input] of Object.entries({ ...hardValues, HOST: 'cluster' })) await expect(stack(['set-env', name], { input }), 0);
   rmSync(join(root, 'shop'), { recursive: true });
   const out = join(root, basename(root).toLowerCase());
   assert.doesNotMatch(await expect(stack(['export', out]), 0), /lacks/);
   assert.match(readFileSync(join(out, '.env'), 'utf8'), /^# The shop$/m);
-  const { env, mode, text } = JSON.parse(compose(out, ['run', '--rm', '-T', 'web'], { DOCKER_HOST: `unix://${engine.socketPath}` }));
-  const { value: [deployed] = [] } = await context.ops
-    .stackVariables({ stack: 'shop' })
-    .next()
-    .then((one) => (one.done ? one : assert.fail()));
+  const printed = compose(out, ['run', '--rm', '-T', 'web'], { DOCKER_HOST: `unix://${engine.socketPath}` });
   const expected = { ...hardValues, HOST: 'cluster', URL: 'https://cluster/' };
-  assert.deepEqual(deployed?.variables, expected);
-  assert.deepEqual([env, text, mode], [{ ...env, ...expected }, 'port 80', 0o755]);
+  assert.deepEqual((await collect(context.ops.stackVariables({ stack: 'shop' }))).result[0]?.variables, expected);
+  const found = printed.replace(/^PORT=80\n/, 'PORT=80\0').split('\0');
+  for (const entry of Object.entries({ PORT: '80', ...expected })) assert.ok(found.includes(entry.join('=')), printed);
 });

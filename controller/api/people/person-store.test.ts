@@ -116,6 +116,7 @@ const readers: Partial<Record<Kind, PersonRole | 'none'>> = {
   'api-request': 'none',
 };
 const writers: typeof readers = {
+  stack: 'deployer',
   service: 'deployer',
   policy: 'deployer',
   'job-run': 'deployer',
@@ -401,7 +402,9 @@ test('a deployer of a stack deploys it on a common network, and the audit has th
   const ruleOf = async (source: string, target: string) => (await ops.explainPolicy(context, { source, target })).access_rule;
   assert.equal(await ruleOf('hidden-web', 'shop-web'), 'the network proxy');
   assert.match(await ruleOf('hidden-web', 'hidden-db'), /^mesh_access/);
-  assert.deepEqual(new Set((await ops.listAudit(root, {})).map(({ actor }) => actor)), new Set(['eve']));
+  // The vault of this test has its own user.
+  const acts = (await ops.listAudit(root, {})).filter(({ subject }) => !subject.startsWith('secret/'));
+  assert.deepEqual(new Set(acts.map(({ actor, subject }) => `${actor} ${subject}`)), new Set(['eve stack/shop', 'eve service/shop-web']));
   const { revision } = await root.store.get(key('cluster'));
   const attack = stackOf(`${web}  evil: {image: "app:1", ports: ["8080:80"]}\n${rest}`);
   for (const operation of [ops.diffStack, ops.deployStack])

@@ -75,6 +75,18 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       rotation.done rotation.written_to rotation.written_at`,
     executes: 'restore.at restore.move_id restore.from restore.database restore.restored_at',
   },
+  stack: {
+    // Only through a deployment, which checks the grant of each service. The record refuses the commands of `backup`.
+    executes: `source.template.catalog source.template.name source.template.commit source.template.hosts.host
+      source.template.hosts.service source.template.hosts.port variables.version variables.names variables.of_operators
+      deployments.version deployments.previous_images`,
+    harmless: `stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
+      backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.stop backup.dump
+      backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at
+      deployments.created_by deployments.origin.type deployments.origin.machine deployments.origin.directory
+      deployments.origin.commit deployments.origin.subject deployments.origin.template deployments.origin.to deployments.state
+      deployments.services deployments.built_images deployments.sets_backup`,
+  },
   policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
 };
 

@@ -674,17 +674,17 @@ test('keep retains the newest backup of each period, and the last verified one',
 
 test('the settings of a stack hold between those of the cluster and a service, and no backup starts while they are unknown', () => {
   const cluster = new Cluster();
-  cluster.put('stack', { stack: 'shop', backup: { schedule: '@weekly', keep: { last: 9 } } });
+  cluster.put('stack', { stack: 'shop', backup: { schedule: '@weekly', keep: { last: 9 } } }, 'shop');
   const { keep, schedule } = backupSettingsOf({ stack: 'shop', backup: { schedule: '60' } }, cluster.tables);
   assert.deepEqual([keep, schedule?.cron], [{ last: 9 }, '60']);
   cluster.putText(keyOf(clusterId, 'stack', 'shop'), '{');
   cluster.put('service', serviceOf('shop-db', { stack: 'shop', run: { ...run, volumes: [{ source: 'shop_data', target: '/data' }] } }));
   cluster.run();
   assert.equal(cluster.tables.backups.has('shop-db'), false);
-  cluster.put('stack', { stack: 'shop', backup: { exclude: ['data'] } });
+  cluster.put('stack', { stack: 'shop', backup: { exclude: ['data'] } }, 'shop');
   cluster.run();
   assert.equal(cluster.tables.backups.has('shop-db'), false);
-  cluster.put('stack', { stack: 'shop' });
+  cluster.put('stack', { stack: 'shop' }, 'shop');
   cluster.run();
   assert.equal(cluster.tables.backups.has('shop-db'), true);
 });

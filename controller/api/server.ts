@@ -16,7 +16,7 @@ import { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { Signing } from '#controller/certificates/sign.ts';
 import { Credentials } from '#store/access/credentials.ts';
 import { AgentRelay } from '#controller/api/people/relay.ts';
-import { createPeopleApi } from './people/app.ts';
+import { createPeopleApi, type PeopleApi } from './people/app.ts';
 import { type MachineOptions, MachineRoutes } from './machine-routes.ts';
 import { SecretsApi } from '#controller/secrets/secrets-api.ts';
 import { KeyApi } from '#controller/secrets/key-api.ts';
@@ -37,7 +37,7 @@ export interface ApiOptions extends MachineOptions {
   requestTimeoutMs?: number;
 }
 
-export interface Api {
+export interface Api extends Pick<PeopleApi, 'contextOf'> {
   /** The actual address: for port 0 the kernel chose the port. */
   address: { host: string; port: number };
   /** For the logins of registries. */
@@ -108,6 +108,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     secrets,
     repositories,
     routes: people.routes,
+    contextOf: people.contextOf,
     noteTrust: (latest) => {
       refusal = latest;
       presence.tell();

@@ -1,5 +1,6 @@
 // The routes that are not operations, as OpenAPI describes them.
 import { answerPath, changesPath, controllersPath, mediaTypes, portsHeader } from '#api/people-protocol.ts';
+import { webhookPath } from '#model/stacks/git.ts';
 import type { Schema } from '#model/validation/schema.ts';
 
 /** The keywords that the document uses. */
@@ -214,6 +215,13 @@ const clients: Row[] = [
   ],
 ];
 
+const webhook: Row = [
+  `POST ${webhookPath('{stack}')}`,
+  'receiveWebhook',
+  'Makes the controller poll the repository of a stack. Needs the header `X-Hub-Signature-256`, `X-Gitea-Signature` or `X-Gitlab-Token`, with the secret of `stackWebhook`. The body has at most 1 MiB.',
+  done('The controller polls.'),
+];
+
 function routesOf(tag: string, rows: readonly Row[], common: Partial<Route> = {}): [string, Route][] {
   return rows.map(([route, operationId, description, responses, more]) => {
     const inPath = [...route.matchAll(/\{(\w+)\}/g)].map(
@@ -234,5 +242,6 @@ export const otherRoutes: readonly [string, Route][] = [
   ...routesOf('Logins', passkeys),
   ...routesOf('Clients', clients),
   ...routesOf('Agents', agents),
+  ...routesOf('Webhooks', [webhook], { security: [] }),
   ...routesOf('Documentation', about, { security: [] }),
 ];

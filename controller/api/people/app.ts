@@ -7,11 +7,12 @@ import Fastify, { type FastifyPluginAsync, type FastifyReply, type FastifyReques
 import { mediaTypes } from '#api/people-protocol.ts';
 import { paths } from '#api/protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { Person } from '#plan/access/person.ts';
 import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
 import { Callers, type CallersOptions } from './callers.ts';
 import { addChangesRoute } from './changes.ts';
 import { Computations } from './computations.ts';
-import type { ContextParts } from './context.ts';
+import { contextFor, type ContextParts, type PersonContext } from './context.ts';
 import { addControllersRoute, type ControllersOptions } from './controllers.ts';
 import { apiErrorOf } from '#controller/api/http/errors.ts';
 import { addLoginRoutes, type LoginOptions } from './logins.ts';
@@ -22,6 +23,7 @@ import { addRelayRoutes } from './person-agents.ts';
 import { limitOfActs } from './person-store.ts';
 import { addPasskeyRoutes } from './passkeys.ts';
 import { addSecretRoutes } from './secret-routes.ts';
+import { webhookRoute } from './webhooks.ts';
 
 interface AppOptions
   extends Omit<ContextParts, 'acts' | 'computations' | 'owners'>,
@@ -36,6 +38,8 @@ export interface PeopleApi {
   /** Those that are not in src/api/protocol.ts, each as `METHOD PATH`. */
   routes: readonly string[];
   handle(request: IncomingMessage, response: ServerResponse): void;
+  /** Returns the context for the controller's own work in the name of a user. The caller must abort `signal` at the end. */
+  contextOf: (person: Person, signal: AbortSignal) => PersonContext;
   /** Ends the streams. */
   close(): void;
 }
@@ -88,6 +92,7 @@ export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
   addPasskeyRoutes(app, options);
   addDashboardRoute(app);
   addSecretRoutes(app, options);
+  await app.register(webhookRoute(options));
   await app.register(given.machineRoutes);
   await app.ready();
   const close = (): void => {
@@ -95,5 +100,13 @@ export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
     options.owners.close();
     options.computations.close();
   };
-  return { routes, handle: (request, response) => app.routing(request, response), close };
+  const contextOf: PeopleApi['contextOf'] = (person, signal) =>
+    contextFor(options, {
+      person,
+      signal,
+      holder: { user: person.name, roles: [...person.roles], sources: [] },
+      credential: '',
+      origin: '',
+    });
+  return { routes, handle: (request, response) => app.routing(request, response), contextOf, close };
 }

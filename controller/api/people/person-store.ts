@@ -5,6 +5,7 @@ import { keepReserve } from '#controller/store/reserve.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseKey } from '#model/core/keys.ts';
 import type { OpContext, StackView } from '#ops/core/context.ts';
+import { nodesWithImage } from '#ops/images/holders.ts';
 import { nameOf } from '#ops/store/kinds.ts';
 import { type AccessFacts, isOfViewers, redactionOf, whyForbidden, stackScopeOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
@@ -166,6 +167,10 @@ class PersonStore implements StackView {
 
   traefikNetworks(): Promise<string[]> {
     return this.#root.owners.decide(this.#person, (facts) => stackScopeOf(this.#person, 'viewer', facts).traefikNetworks());
+  }
+
+  nodesWithImage(id: string): Promise<string[]> {
+    return nodesWithImage(this.#root, id);
   }
 
   /** Checks whether no record below the prefix is hidden. Throws `store_denied` if all are, so that unknown is not taken for absent. */

@@ -160,6 +160,7 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
   'POST /v1/login/device/session': 'it checks a proof of its own',
   'POST /v1/login/link': 'it checks a proof of its own',
   'POST /v1/login/passkey': 'it checks a proof of its own',
+  'POST /v1/webhooks/:stack': 'it checks a proof of its own',
   'POST /v1/logout': 'it checks a proof of its own',
   'POST /v1/passkeys/options': { '/v1/passkeys/options': ofPeople },
   'POST /v1/passkeys': { '/v1/passkeys': ofPeople },

@@ -156,6 +156,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   listUsage: () => ({ interrupted: () => [] }),
   leaveNode: wait,
   waitBackup: wait,
+  waitCommit: wait,
   waitConnected: wait,
   waitDatabaseChange: wait,
   waitDeployed: wait,

@@ -329,6 +329,7 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
     DEPLOYMENT: (r) => String(r.deployments?.[0]?.number ?? '-'),
     VARIABLES: (r) => r.variables?.names.join(',') ?? '-',
   },
+  'stack-status': { STACK: 'stack', COMMIT: (r) => r.attempt?.commit ?? '-', STATE: (r) => r.attempt?.state ?? '-' },
   takeover: { STACK: 'stack', NODE: 'node_id', PHASE: 'phase', REASON: (r) => r.message ?? r.return_problem ?? r.problem ?? '' },
   catalog: { NAME: 'name', URL: 'url' },
   'alert-channel': { NAME: 'name', HOST: 'host' },

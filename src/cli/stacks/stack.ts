@@ -10,7 +10,6 @@ import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag } from '#cli/output/host-access.ts';
 import { withLocalDocker } from '#cli/images/local-docker.ts';
-import type { Environment } from '#cli/core/options.ts';
 import { follow, printResult, printTable, progressContext } from '#cli/output/result.ts';
 import { printPublished, printStackEvent } from '#cli/output/stack.ts';
 import type { Tone } from '#platform/terminal.ts';
@@ -19,6 +18,7 @@ import { composeOptions } from './compose.ts';
 import { finishDeletion } from '#cli/records/delete.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { deploy, preview } from './deployment.ts';
+import { addFollowingCommands, deployFrom, gitOptions, refuseGitFlags } from './following.ts';
 import { addStackHistory } from './history.ts';
 import { addStackRedeploy, type StackHost } from './redeploy.ts';
 import { addStackControl } from './stack-control.ts';
@@ -36,7 +36,7 @@ const otherNames = {
 export function addStackCommands(program: Command, host: StackHost): void {
   const { env } = host;
   const stacks = program.command('stack').description('deploy compose files, and manage what they started');
-  addDeploy(stacks, env);
+  addDeploy(stacks, host);
   addPull(stacks);
   stacks
     .command('list')
@@ -48,6 +48,7 @@ export function addStackCommands(program: Command, host: StackHost): void {
     .run((context, stack) => status(context, stack));
   addStackHistory(stacks, env);
   addStackRedeploy(stacks, host);
+  addFollowingCommands(stacks);
   addStackControl(stacks);
   stacks
     .command('hand-back <stack>')
@@ -79,8 +80,8 @@ export function addStackCommands(program: Command, host: StackHost): void {
     });
 }
 
-function addDeploy(stacks: Command, env: Environment): void {
-  composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files'))
+function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
+  gitOptions(composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files')))
     .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
@@ -96,7 +97,9 @@ function addDeploy(stacks: Command, env: Environment): void {
     .addOption(laterFlag())
     .addOption(waitFlag())
     .run(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
-      const { keepImages } = flags;
+      const { from, keepImages } = flags;
+      if (from !== undefined) return deployFrom(context, stack, from, { ...flags, allowHostAccess, laterRevisions, prune, wait }, stdin);
+      refuseGitFlags(flags);
       const takeOver = flags.takeOver ? { timeoutMs: wait ?? parseDuration(defaultWait, '--wait') } : undefined;
       const { collectBundle } = await import('./compose-bundle.ts');
       const { localDirectories } = await import('./local-directories.ts');
@@ -157,9 +160,13 @@ async function list(context: Context): Promise<void> {
 
 async function status(context: Context, stack: string): Promise<void> {
   const { terminal } = context;
-  printResult(context, await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(terminal, event)), (states) => {
-    const rows = states.map((one) => [one.service, stateOf(one), `${one.ready}/${one.desired}`, one.image, one.reason ?? '']);
-    terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
-    printPublished(terminal, states);
-  });
+  printResult(
+    context,
+    await follow(context.ops.stackStatus({ stack }), (event) => printStackEvent(progressContext(context).terminal, event)),
+    (states) => {
+      const rows = states.map((one) => [one.service, stateOf(one), `${one.ready}/${one.desired}`, one.image, one.reason ?? '']);
+      terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
+      printPublished(terminal, states);
+    },
+  );
 }

@@ -576,6 +576,7 @@ export interface Records {
   ServiceRevision?: ServiceRevision;
   ServiceStatus?: ServiceStatus;
   Service?: Service;
+  StackStatus?: StackStatus;
   Stack?: Stack;
   StoreHistory?: StoreHistory;
   Takeover?: Takeover;
@@ -6942,6 +6943,113 @@ export interface BackupSettings1 {
   exclude?: string[];
 }
 /**
+ * The progress of a stack that follows a repository: key `status/stacks/{stack}`. Controllers write it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "StackStatus".
+ */
+export interface StackStatus {
+  stack: DnsLabel;
+  attempt?: CommitAttempt;
+  /**
+   * The last deployment before the commits that have not become ready; 0 if there is none.
+   */
+  restore_to?: number;
+  /**
+   * Set while the controller cannot read the ref.
+   */
+  poll?: {
+    /**
+     * `source.git.request` of the stack at that time.
+     */
+    request: string;
+    /**
+     * The code of the error.
+     */
+    code: string;
+    /**
+     * The error, with its advice.
+     */
+    message: string;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    since: string;
+    /**
+     * It needs a user, or has failed for five minutes.
+     */
+    is_lasting: boolean;
+  };
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  webhook_at?: string;
+}
+/**
+ * The latest commit that the controller has found.
+ */
+export interface CommitAttempt {
+  /**
+   * Its id.
+   */
+  commit: string;
+  /**
+   * `source.git.request` of the stack at that time.
+   */
+  request: string;
+  /**
+   * `restoring`: it has failed, and the stack rolls back. `deployed`: all its services became ready.
+   */
+  state: 'fetching' | 'building' | 'deploying' | 'restoring' | 'deployed' | 'failed' | 'needs_grant';
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  since: string;
+  /**
+   * Why it has failed, or which host access it needs.
+   */
+  message?: string;
+  /**
+   * Findings and warnings of its deployment.
+   *
+   * @maxItems 30
+   */
+  notes?: string[];
+  /**
+   * It has images to build, so its builder has a log.
+   */
+  has_build_log?: boolean;
+  /**
+   * With `needs_grant`: the mod_revision of the Stack record that was checked.
+   */
+  stack_revision?: number;
+  /**
+   * A failure that is not the fault of the commit.
+   */
+  retry?: {
+    /**
+     * `source.git.request` of the stack at that time.
+     */
+    request: string;
+    /**
+     * The code of the error.
+     */
+    code: string;
+    /**
+     * The error, with its advice.
+     */
+    message: string;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    since: string;
+    /**
+     * It needs a user, or has failed for five minutes.
+     */
+    is_lasting: boolean;
+  };
+}
+/**
  * The source, settings and deployments of a stack: key `stacks/{stack}`. The commands below `stack` write it; `edit` and `apply` change its settings.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -6991,6 +7099,7 @@ export interface Stack {
         port?: number;
       }[];
     };
+    git?: GitSource;
   };
   backup?: BackupSettings2;
   /**
@@ -7020,6 +7129,87 @@ export interface Stack {
    * @maxItems 20
    */
   deployments?: Deployment[];
+}
+/**
+ * The repository that the cluster follows. `stack deploy --from` sets it.
+ */
+export interface GitSource {
+  /**
+   * For HTTPS or SSH, without a password.
+   */
+  url: string;
+  /**
+   * A branch, a tag, or the id of a commit.
+   */
+  ref: string;
+  /**
+   * The directory of the compose files. Default: the top of the repository.
+   */
+  path?: string;
+  /**
+   * The compose files, as `--file`.
+   *
+   * @maxItems 32
+   */
+  files?: string[];
+  /**
+   * As `--env-file`.
+   *
+   * @maxItems 32
+   */
+  env_files?: string[];
+  /**
+   * As `--profile`.
+   *
+   * @maxItems 32
+   */
+  profiles?: string[];
+  /**
+   * As `--host`.
+   *
+   * @maxItems 32
+   *
+   * Items: A route.
+   */
+  routes?: {
+    /**
+     * A host name, lower case.
+     */
+    host: string;
+    /**
+     * The service, as the compose files name it.
+     */
+    service?: string;
+    /**
+     * A TCP port.
+     */
+    port?: number;
+  }[];
+  /**
+   * The pinned key of the SSH server, with its type.
+   */
+  host_key?: string;
+  /**
+   * Each `stack deploy --from` and `stack resume` sets another one. The controller then deploys the latest commit, even if it has failed before.
+   */
+  request: string;
+  /**
+   * No commit is deployed until `stack resume`.
+   */
+  paused?: {
+    /**
+     * The user.
+     */
+    by: string;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    at: string;
+    /**
+     * `stack pause`, or the origin of a deployment that a commit would overwrite.
+     */
+    cause: 'pause' | 'files' | 'edit' | 'rollback' | 'template';
+  };
 }
 /**
  * When and how the volumes are backed up. A field of a service replaces that of the cluster.

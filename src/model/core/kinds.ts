@@ -13,6 +13,7 @@ export interface RecordByKind {
   grant: t.Grant;
   quota: t.Quota;
   stack: t.Stack;
+  'stack-status': t.StackStatus;
   'service-status': t.ServiceStatus;
   'call-target': t.CallTarget;
   instance: t.ServiceInstance;
@@ -90,6 +91,7 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   grant: { title: 'Grant', path: 'grants/{service}', aliases: ['grants'], operator: true },
   quota: { title: 'Quota', path: 'quotas/{stack}', aliases: ['quotas'], operator: true },
   stack: { title: 'Stack', path: 'stacks/{stack}', aliases: ['stacks'], operator: true },
+  'stack-status': { title: 'StackStatus', path: 'status/stacks/{stack}', aliases: ['stackstatus'] },
   'service-status': { title: 'ServiceStatus', path: 'status/services/{service}', aliases: ['servicestatus', 'status'] },
   'call-target': { title: 'CallTarget', path: 'targets/{service}', aliases: ['targets'] },
   instance: {

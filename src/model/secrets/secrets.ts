@@ -184,6 +184,13 @@ export function isAlertSecret({ name, scope }: SecretId): boolean {
   return scope === clusterScope && name.startsWith(ofAlert);
 }
 
+export const gitSecretKinds = ['token', 'key', 'webhook'] as const;
+
+/** Returns a secret of a stack that follows a repository. No service can name it. */
+export function gitSecret(stack: string, kind: (typeof gitSecretKinds)[number]): SecretId {
+  return { scope: stack, name: `git:${kind}` };
+}
+
 export function secretCommand(verb: 'create' | 'set' | 'delete', { name, scope }: SecretId): string {
   const stack = stackOfScope(scope);
   return ['photoncloud-ctl', 'secret', verb, name, ...(stack === undefined ? [] : ['--stack', stack])].join(' ');

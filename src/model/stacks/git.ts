@@ -8,6 +8,9 @@ export const builderRole = 'builder';
 /** The directory at which compose files see the files of a commit. */
 export const repositoryRoot = '/repository';
 
+/** Returns the path to which a git server sends the webhooks for a stack. */
+export const webhookPath = (stack: string): string => `/v1/webhooks/${stack}`;
+
 /** A repository, and the credentials for it. */
 export interface GitRemote {
   url: string;

@@ -39,4 +39,32 @@ export const stackReasons = {
       `the data of ${services.join(', ')} had a second writer within the last day: the agent kills the container ${containers.join(', ')} of Docker Compose when it starts`,
     'check the data, and restore a backup if it is damaged. Do not run docker compose up again, and disable any unit or cron job that does',
   ),
+  commit_failed: row(
+    { stack: 'text', commit: 'text', problem: 'text' },
+    ({ commit, problem }) => `commit ${commit} has failed: ${problem}`,
+    (_about, { stack }) => `push a fix. To try this commit again: photoncloud-ctl stack resume ${stack}`,
+  ),
+  commit_needs_grant: row(
+    { stack: 'text', commit: 'text', problem: 'text' },
+    ({ commit, problem }) => `commit ${commit} waits for an operator: ${problem}`,
+    (_about, { commit, stack }) => `review the commit, then run as an operator: photoncloud-ctl stack approve ${stack} ${commit}`,
+  ),
+  following_retries: row(
+    { stack: 'text', problem: 'text' },
+    ({ problem }) => `new commits are delayed: ${problem}`,
+    'nothing yet: the controller retries',
+    'notice',
+  ),
+  following_blocked: row(
+    { stack: 'text', problem: 'text' },
+    ({ problem }) => `new commits are not deployed: ${problem}`,
+    (_about, { stack }) =>
+      `fix the cause; the controller retries. To change the credentials: photoncloud-ctl stack deploy ${stack} --from URL`,
+  ),
+  following_paused: row(
+    { stack: 'text', by: 'text', cause: 'text' },
+    ({ by, cause }) => `new commits are not deployed: ${by} has paused that${cause === 'pause' ? '' : ` by a deployment (${cause})`}`,
+    (_about, { stack }) => `to deploy the latest commit, and follow again: photoncloud-ctl stack resume ${stack}`,
+    'notice',
+  ),
 } as const;

@@ -23,6 +23,8 @@ export interface StackView {
   networksSharedWith(service: string): Promise<string[]>;
   /** Returns the networks from which a Traefik reaches the person's stacks, even if the store hides its service. */
   traefikNetworks(): Promise<string[]>;
+  /** Returns the nodes that report an image. Their records hide the ids that no service of the person's stacks has yet. */
+  nodesWithImage(id: string): Promise<string[]>;
 }
 
 /** One person's access to one cluster. Every operation throws the `store_*` errors of its store. */

@@ -5,7 +5,7 @@ import { type ImageContent, type LocalImage, parseSizes } from '#api/image-proto
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkExists, readRecords } from '#ops/store/read.ts';
+import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { stream, type WarningEvent } from '#ops/core/stream.ts';
 import { ruleAgainstPushes } from '#plan/grants/node-policy.ts';
@@ -15,6 +15,7 @@ import { driverOfRun } from '#model/core/drivers.ts';
 import { sumOf } from '#plan/images/pushes.ts';
 import { mayRun } from '#plan/stacks/built-images.ts';
 import { type Agents, type AgentsContext, whenAborted, withAgents, withTimeLimit } from '#ops/core/agents.ts';
+import { nodesWithImage } from './holders.ts';
 
 /** The context of operations that send images. */
 export interface ImagesContext extends AgentsContext {
@@ -143,7 +144,8 @@ export async function* sendBuiltImages(
   for (const [id, name] of new Map(Object.entries(built).map(([one, its]) => [its, one]))) {
     const users = services.filter(({ run }) => run?.image === id);
     if (!findImage && users.length === 0) continue;
-    const holders = running.filter((node) => node.images?.includes(id));
+    const reporting = await nodesWithImage(context, id);
+    const holders = running.filter((node) => reporting.includes(node.node_id));
     const image = findImage ? await findImage(name) : imageOnNodes(context, holders, { id, name, stack });
     if (image.id !== id) throw new PhotonError('conflict', `another build has replaced ${name}`, { next: 'Run the command again' });
     const able = all.filter((node) => canRun(node, image));
@@ -239,9 +241,9 @@ export async function untilReported(context: OpContext, results: readonly Pushed
   const { clock, signal } = context;
   const untilMs = clock.monotonic() + reportPatienceMs;
   while (!signal.aborted && clock.monotonic() < untilMs) {
-    const nodes = await readRecords(context, 'node');
-    const isReported = ({ image, node_id: id }: PushedImage): boolean =>
-      nodes.some((one) => one.node_id === id && one.images?.includes(image));
+    const holders = new Map<string, string[]>();
+    for (const image of new Set(results.map((one) => one.image))) holders.set(image, await nodesWithImage(context, image));
+    const isReported = ({ image, node_id: id }: PushedImage): boolean => holders.get(image)?.includes(id) === true;
     if (results.every((one) => one.action === 'failed' || isReported(one))) return;
     await clock.sleep(reportPollMs);
   }

@@ -16,6 +16,7 @@ import { recordIn } from '#plan/core/entries.ts';
 import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
 import { pinnedDigestOf } from '#plan/images/reference.ts';
 import { backupAfter, isWriting, keptOf, longestWriteMs } from '#plan/stacks/deployments.ts';
+import { followerOf, sourceAfter } from '#plan/stacks/following.ts';
 import type { StackEvent } from './events.ts';
 import { changeStackRecord, type Content, encodeContent } from './record.ts';
 import { readStates } from './state.ts';
@@ -64,11 +65,13 @@ export async function* asDeployment(
   claim: Claim,
   write: () => AsyncGenerator<StackEvent, Written[]>,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const { notKept, number } = await claimDeployment(context, claim);
+  const { isPaused, notKept, number } = await claimDeployment(context, claim);
   let state: Deployment['state'] = 'incomplete';
   try {
     if (notKept !== undefined)
       yield { type: 'warning', message: `could not keep the files for stack rollback, edit and export: ${notKept}` };
+    if (isPaused)
+      yield { type: 'warning', message: `New commits are not deployed until you run: photoncloud-ctl stack resume ${claim.read.stack}` };
     const written = yield* write();
     if (isComplete(written)) state = 'written';
     return written;
@@ -82,7 +85,10 @@ export async function* asDeployment(
   }
 }
 
-async function claimDeployment(context: SecretsContext, claim: Claim): Promise<{ number?: number; notKept?: string | undefined }> {
+async function claimDeployment(
+  context: SecretsContext,
+  claim: Claim,
+): Promise<{ number?: number; notKept?: string | undefined; isPaused?: boolean }> {
   const { changes, deleted = [], files, origin, read } = claim;
   const [latest] = read.deployments ?? [];
   const variables = files ? await putVariables(context, read, files.variables) : read.variables;
@@ -96,14 +102,17 @@ async function claimDeployment(context: SecretsContext, claim: Claim): Promise<{
       !sameJson(backupAfter(read, files.backup), read.backup));
   const deployment = hasOtherFiles || changed.length + deleted.length > 0 ? await describe(context, claim, version) : undefined;
   const previous = deployment && (await withOutcome(context, read));
-  await changeStackRecord(context, read.stack, (record) => {
+  const after = await changeStackRecord(context, read.stack, (record) => {
     refuseChanged(context, record, read);
-    const source = files?.source ?? record.source ?? {};
+    const { git } = record.source ?? {};
+    if (context.operator === followerOf(read.stack) && (!git || git.paused))
+      throw new PhotonError('conflict', 'a user has paused or disconnected the stack');
+    const source = files?.source ?? (deployment ? sourceAfter(record, deployment) : record.source) ?? {};
     const next = { ...record, variables, source: Object.keys(source).length > 0 ? source : undefined };
     if (!deployment || !previous) return next;
     return { ...next, ...(files && { backup: backupAfter(record, files.backup) }), deployments: keptOf([deployment, ...previous]) };
   });
-  return deployment ? { number: deployment.number, notKept } : {};
+  return deployment ? { number: deployment.number, notKept, isPaused: after.source?.git?.paused !== undefined } : {};
 }
 
 async function putContent(context: SecretsContext, stack: string, content: Content): Promise<{ version?: string; notKept?: string }> {

@@ -14,6 +14,7 @@ import { refuseOthers } from './claim.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import { forgetBuilds } from './build.ts';
 import type { StackEvent } from './events.ts';
+import { disconnectStack } from './following.ts';
 import { changeStackRecord } from './record.ts';
 import { findStack, readStack } from './records.ts';
 import { deleteUnused, leavesData, secretNames } from './secrets.ts';
@@ -54,6 +55,7 @@ export async function* deleteStack(
   const record = await readRecord(context, 'stack', [stack]);
   if (record) refuseOthers(context, record, undefined);
   // First, so that the source does not deploy the services again.
+  await disconnectStack(context, { stack });
   if (record?.source) await changeStackRecord(context, stack, (one) => ({ ...one, source: undefined }));
   const records = await Promise.all([...services, ...policies].map((one) => deleteFound(context, one)));
   const secrets = await secretNames(context, stack);

@@ -186,16 +186,18 @@ async function* planStack(context: StackContext, input: DeployInput, kept?: Kept
   const variables = await planVariables(context, read, input.setVariables ?? {}, !kept?.images);
   if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
+  // An operator who approves a commit has not written it either.
+  const isCommit = input.origin?.type === 'commit';
   const { converted, ofData, old, placed } = yield* convertForNodes(
     context,
     input,
-    { clusterVariables: variables.values, isKept: !!kept },
+    { clusterVariables: variables.values, isKept: !!kept || isCommit },
     services,
     others,
   );
   const backup = yield* remarkSettings(input, { read, converted, variables, isRollback: !!kept?.images });
   const ofDeployers = converted.usedVariables.filter((name) => !variables.ofOperators.includes(name));
-  const isStored = kept !== undefined || (ofDeployers.length > 0 && ofData?.mayGrant === true);
+  const isStored = kept !== undefined || ((isCommit || ofDeployers.length > 0) && ofData?.mayGrant === true);
   const idle = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...idle]))
     yield { type: 'warning', message };

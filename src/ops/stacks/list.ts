@@ -2,6 +2,7 @@
 import type { OpContext } from '#ops/core/context.ts';
 import { listKind } from '#ops/store/read.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
+import { describeFollowing } from './following.ts';
 import { findStack, servicesByStack } from './records.ts';
 import { readStates, type ServiceState } from './state.ts';
 import { recordsIn, recordIn } from '#plan/core/entries.ts';
@@ -32,9 +33,11 @@ function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
   return (['failed', 'waiting', 'stopped'] as const).find((state) => states.some((one) => one.state === state)) ?? 'ready';
 }
 
-/** Returns the services of a stack, and what they wait for. Throws `not_found`. @role viewer for stacks */
+/** Returns the services of a stack, and what they wait for. Its notes name the deployed commit. Throws `not_found`. @role viewer for stacks */
 export async function* stackStatus(context: OpContext, { stack }: { stack: string }): AsyncGenerator<MessageEvent, ServiceState[]> {
-  return await readStates(context, (yield* findStack(context, stack)).services);
+  const { services } = yield* findStack(context, stack);
+  yield* describeFollowing(context, stack);
+  return await readStates(context, services);
 }
 
 /** A service or job, of a stack or not. */

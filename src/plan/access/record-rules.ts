@@ -142,6 +142,8 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     isSeen: (scope, { ids }) => scope.hasStack(ids['stack']),
     changeRefusal: () => undefined,
   },
+  // An operator approves the commit that it names.
+  'stack-status': { toWrite: 'none', isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
   takeover: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
   event: { isSeen: (scope, shown) => scope.hasService(shown.ids['kind'] === 'service' ? shown.ids['id'] : shown.fields()?.['service']) },
   // A login for all stacks holds for these too.

@@ -26,6 +26,7 @@ import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './problem.ts';
 import { changeFailure } from '#plan/databases/change.ts';
+import { followingObstacles } from '#plan/stacks/following.ts';
 import { takeoverFailure } from '#plan/stacks/takeover-steps.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
 
@@ -184,6 +185,17 @@ export function takeoverProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
     const failure = takeoverFailure(takeover, nowMs);
     return failure ? { ...clusterProblemOf(`takeover/${stack}`, { ...failure, since }), stack } : [];
   });
+}
+
+/** Finds what keeps stacks from running the latest commit of their repository. */
+export function followingProblems({ all }: ProblemFacts): ClusterProblem[] {
+  const statuses = byId(all, 'stack-status');
+  return validRecordsOf(all, 'stack').flatMap(({ source, stack }) =>
+    (source?.git ? followingObstacles(stack, source.git, statuses.get(stack)) : []).map((one) => ({
+      ...clusterProblemOf(`stack/${stack}`, one),
+      stack,
+    })),
+  );
 }
 
 /** Finds the moves of data that have failed. */

@@ -1,0 +1,424 @@
+// The follower with the controller's real permissions, vault and API, on a store in memory. The builder and the rollouts are simulated.
+import assert from 'node:assert/strict';
+import { createHmac } from 'node:crypto';
+import { type TestContext, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
+import { webhookPath } from '#model/stacks/git.ts';
+import { startTestApi } from '#controller/api/people/testing/api.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { CommitAttempt } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { clusterPrefix, keyOf, leaderKey } from '#model/core/keys.ts';
+import { revisionOf } from '#model/apps/revision.ts';
+import * as ops from '#ops/index.ts';
+import type { ConnectInput } from '#ops/stacks/following.ts';
+import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { collect } from '#ops/testing/context.ts';
+import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
+import type { Person } from '#plan/access/person.ts';
+import type { Store } from '#platform/ports.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import { openMirror } from '#store/mirror.ts';
+import { overriding } from '#store/overriding.ts';
+import { Follower } from './follower.ts';
+
+const [stack, url] = ['shop', 'https://git.example/shop.git'];
+const composeOf = (image: string, more = ''): Record<string, string> => ({
+  'compose.yaml': `services:\n  web:\n    image: ${image}\n    ${more}\n`,
+});
+const ends: CommitAttempt['state'][] = ['deployed', 'failed', 'needs_grant'];
+
+async function bed(t: TestContext, controllers = 1) {
+  const api = await startTestApi(controllers);
+  const git = new MemoryGit();
+  const agents = new MemoryAgents({ n1: { git } });
+  // Time passes for the follower while a test waits, and for operations only when the test says so.
+  const [polls, clock] = [new SimulatedClock(Date.now()), new SimulatedClock(Date.now())];
+  const end = new AbortController();
+  const contextOf = (person: Person, signal = end.signal) => {
+    const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(person, signal) ?? assert.fail();
+    const openSecrets = async () =>
+      Object.assign(await context.openSecrets(), {
+        digestsOf: async (_stack: string, tags: readonly unknown[]) => tags.map(() => ({ problem: 'no registry answers' })),
+      });
+    return { ...context, clock, openSecrets, openAgents: agents.openAgents };
+  };
+  const admin = contextOf({ name: 'anna', roles: [{ role: 'admin' }] });
+  await putBuilder({ ...admin, store: api.store }, 'n1');
+  const mirror = openMirror(api.store, [clusterPrefix('demo')], api);
+  await mirror.ready;
+  const followers: Follower[] = [];
+  t.after(async () => {
+    for (const follower of followers) await follower.close();
+    end.abort();
+    mirror.close();
+    await api.close();
+  });
+
+  /** Starts a leader. After this number of writes it writes nothing more, as if it had been killed. */
+  async function lead(writes = Infinity) {
+    await followers.at(-1)?.close();
+    const life = { writes, isKilled: false };
+    const mortal =
+      <A extends unknown[], R>(write: (...given: A) => Promise<R>) =>
+      (...given: A): Promise<R> => {
+        life.isKilled ||= life.writes-- <= 0;
+        return life.isKilled ? Promise.reject(new PhotonError('store_unreachable', 'killed')) : write(...given);
+      };
+    const storeOf = (store: Store): Store => overriding(store, { transact: mortal((...given) => store.transact(...given)) });
+    const fence = { key: leaderKey('demo'), modRevision: (await api.put(leaderKey('demo'), 'c')).revision };
+    const follower = new Follower({
+      ...api,
+      store: storeOf(api.store),
+      clock: polls,
+      lead: () => ({ term: life, fence, entries: (prefix) => mirror.entries(prefix) }),
+      contextOf: (person, signal) => {
+        const { audit, openSecrets, store, ...context } = contextOf(person, signal);
+        return { ...context, store: storeOf(store), audit: { ...audit, commit: mortal(audit.commit) }, openSecrets: mortal(openSecrets) };
+      },
+    });
+    followers.push(follower);
+    return life;
+  }
+
+  /** Ends each rollout at once: that of the image `bad` fails, and that of `slow` never ends. */
+  async function rollOut(): Promise<void> {
+    const [node, { images } = {}] = [await readRecord(api, 'node', ['n1']), agents.nodes['n1']];
+    if (images && !sameJson(node?.images, images)) await api.put(keyOf('demo', 'node', 'n1'), { ...node, images });
+    // A deployment polls for this report.
+    if (images) await clock.advance(20);
+    for (const { modRevision, record } of await readEntries(api, 'service')) {
+      const { name, run } = record;
+      if (run?.image === 'slow' || (await readRecord(api, 'service-status', [name]))?.observed_mod_revision === modRevision) continue;
+      const revision = revisionOf(record);
+      const rollout = run?.image?.startsWith('bad') && {
+        rollout: { state: 'failed', revision, message: 'it crashes', since: '2026-12-01T00:00:00Z' },
+      };
+      const counts = { desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
+      await api.put(keyOf('demo', 'service-status', name), { observed_mod_revision: modRevision, revision, ...counts, ...rollout });
+    }
+  }
+
+  const status = (name = stack) => readRecord(api, 'stack-status', [name]);
+  async function until<T>(look: () => Promise<T> | T): Promise<NonNullable<T>> {
+    for (let turn = 0; turn < 400; turn++) {
+      const found = await look();
+      if (found) return found;
+      await polls.advance(2000);
+      await rollOut();
+      await pause(1);
+    }
+    return assert.fail(`it never happened: ${JSON.stringify(await status())}`);
+  }
+  const attemptOf = async (commit: string, states = ends, name = stack) => {
+    await until(async () => {
+      const [attempt, record] = [(await status(name))?.attempt, await readRecord(api, 'stack', [name])];
+      return attempt?.commit === commit && attempt.request === record?.source?.git?.request && states.includes(attempt.state);
+    });
+    return (await status(name))?.attempt ?? assert.fail();
+  };
+  const connect = (more: Partial<ConnectInput> = {}, context = admin) => collect(ops.connectStack(context, { stack, url, ...more }));
+  const push = (image: string, more?: string) => attemptOf(git.push(url, composeOf(image, more)));
+  return {
+    admin,
+    agents,
+    api,
+    attemptOf,
+    clock,
+    connect,
+    contextOf,
+    git,
+    lead,
+    polls,
+    push,
+    status,
+    until,
+    /** Connects the stack, and deploys `web:1`. */
+    async open() {
+      const commit = git.push(url, composeOf('web:1'), { subject: 'Open the shop' });
+      const { result } = await connect();
+      await lead();
+      assert.partialDeepStrictEqual(await attemptOf(commit), { state: 'deployed' });
+      return { ...result, commit };
+    },
+    /** Waits until two more polls have begun. */
+    async polled(): Promise<void> {
+      const count = () => git.requests.filter(({ type }) => type === 'resolve').length;
+      const enough = count() + 2;
+      await until(() => count() >= enough);
+    },
+    image: async () => (await readRecord(api, 'service', ['shop-web']))?.run?.image,
+    history: async () => (await readRecord(api, 'stack', [stack]))?.deployments ?? [],
+    problems: async () =>
+      (await ops.listProblems(admin))
+        .filter(({ subject }) => subject === 'stack/shop')
+        .map(({ reason, severity }) => `${severity} ${reason}`),
+    described: async () => (await collect(ops.stackStatus(admin, { stack }))).events.map(({ message }) => message).join('\n'),
+  };
+}
+
+test('a connected stack gets each new commit, and a poll that finds none writes nothing', async (t) => {
+  const { admin, api, described, history, image, open, polled, problems, push } = await bed(t);
+  const first = await open();
+  const wait = async () => (await collect(ops.waitCommit(admin, { stack, ...first, timeoutMs: 1000 }))).result.outcome;
+  assert.equal(await wait(), 'done');
+  assert.match(
+    await described(),
+    new RegExp(`follows main of ${url}\ndeployment 1 has commit ${first.commit.slice(0, 12)}: Open the shop$`),
+  );
+  const { revision } = await api.store.get('leader');
+  await polled();
+  assert.equal((await api.store.get('leader')).revision, revision);
+  const { commit } = await push('web:2');
+  assert.deepEqual([await image(), await problems(), await wait()], ['web:2', [], 'failed']);
+  assert.partialDeepStrictEqual((await history())[0], { number: 2, created_by: 'git/shop', origin: { type: 'commit', commit } });
+});
+
+test('a refused commit changes nothing, is a problem without the values of variables, and only a user retries it', async (t) => {
+  const { admin, attemptOf, git, image, lead, open, polled, problems, push, status } = await bed(t);
+  await open();
+  await collect(ops.setStackVariables(admin, { stack, setVariables: { PORT: 'hunter2-secret' } }));
+  const { commit, message, state } = await push('web:2', 'ports: ["${PORT}"]');
+  assert.deepEqual([state, await image(), await problems()], ['failed', 'web:1', ['warning commit_failed']]);
+  assert.match(message ?? '', /compose\.yaml:4/);
+  assert.doesNotMatch(JSON.stringify(await status()), /hunter2/);
+  git.requests.length = 0;
+  await lead();
+  await collect(ops.setStackVariables(admin, { stack, setVariables: { PORT: '8080:80' } }));
+  await polled();
+  assert.deepEqual(new Set(git.requests.map(({ type }) => type)), new Set(['resolve']));
+  await ops.resumeStack(admin, { stack });
+  assert.deepEqual([(await attemptOf(commit)).state, await image(), await problems()], ['deployed', 'web:2', []]);
+});
+
+test('a failed rollout restores the last commit that was ready, even after one that was replaced, and following continues', async (t) => {
+  const { attemptOf, described, git, image, open, push, until } = await bed(t);
+  const { commit } = await open();
+  await attemptOf(git.push(url, composeOf('slow')), ['deploying']);
+  await until(async () => (await image()) === 'slow');
+  assert.match((await push('bad')).message ?? '', /^the stack was rolled back to deployment 1, because shop-web: .*it crashes/);
+  assert.equal(await image(), 'web:1');
+  assert.match(await described(), new RegExp(`deployment 4 has commit ${commit.slice(0, 12)}`));
+  assert.deepEqual([(await push('web:2')).state, await image()], ['deployed', 'web:2']);
+});
+
+test('a failed build is a failed commit, and a lost builder is not', async (t) => {
+  const { agents, attemptOf, git, history, open, problems, status, until } = await bed(t);
+  await open();
+  const builder = agents.nodes['n1'] ?? assert.fail();
+  const files = { 'compose.yaml': 'services: { web: { build: . } }', Dockerfile: 'FROM scratch' };
+  builder.buildFailure = new PhotonError('process_failed', 'the build has failed');
+  assert.deepEqual([(await attemptOf(git.push(url, files))).message, (await history()).length], ['the build has failed', 1]);
+  builder.buildFailure = new PhotonError('api_unreachable', 'the builder is lost');
+  const commit = git.push(url, files);
+  await until(async () => (await status())?.attempt?.retry);
+  assert.deepEqual(await problems(), ['notice following_retries']);
+  builder.buildFailure = undefined;
+  assert.deepEqual([(await attemptOf(commit)).state, await problems()], ['deployed', []]);
+});
+
+test('a rollout that never ends delays no other stack, and fails after its time', async (t) => {
+  const { attemptOf, clock, connect, git, image, open, status, until } = await bed(t);
+  await open();
+  await attemptOf(git.push(url, composeOf('slow')), ['deploying']);
+  const other = git.push('https://git.example/blog.git', composeOf('blog'));
+  await connect({ stack: 'blog', url: 'https://git.example/blog.git' });
+  assert.deepEqual([(await attemptOf(other, ends, 'blog')).state, (await status())?.attempt?.state], ['deployed', 'deploying']);
+  await until(async () => (await clock.advance(60_000), (await status())?.attempt?.state === 'failed'));
+  assert.match((await status())?.attempt?.message ?? '', /not ready after 30 minutes/);
+  assert.equal(await image(), 'web:1');
+});
+
+test('a leader that is killed before any one of its writes is continued by the next one, with the same result', async (t) => {
+  const { attemptOf, clock, git, history, image, lead, open, status, until } = await bed(t);
+  await open();
+  for (const isGood of [true, false]) {
+    const states = new Set<string | undefined>();
+    for (let writes = 0, wasKilled = true; wasKilled; writes++) {
+      const [before, life] = [await image(), await lead(writes)];
+      const commit = git.push(
+        url,
+        composeOf(isGood ? `web:${writes + 2}` : 'bad', `environment: { N: "${writes}" }\n  worker: { build: . }`),
+      );
+      await until(
+        async () =>
+          life.isKilled || ((await status())?.attempt?.commit === commit && ends.includes((await status())?.attempt?.state ?? 'fetching')),
+      );
+      wasKilled = life.isKilled;
+      states.add((await status())?.attempt?.state);
+      await lead();
+      // The claim of the killed deployment expires.
+      await clock.advance(61_000);
+      const { message, state } = await attemptOf(commit);
+      assert.deepEqual([state, await image()], isGood ? ['deployed', `web:${writes + 2}`] : ['failed', before], `${writes}: ${message}`);
+      assert.equal((await history())[0]?.state, 'written');
+    }
+    for (const state of ['fetching', 'building', 'deploying', ...(isGood ? [] : ['restoring'])]) assert.ok(states.has(state), state);
+  }
+});
+
+test('an unreachable server is a problem after a while, refused credentials at once, and both end by themselves', async (t) => {
+  const { api, git, open, polled, polls, problems, push, status, until } = await bed(t);
+  await open();
+  git.failure = new PhotonError('git_unreachable', 'the server does not answer');
+  await until(async () => (await status())?.poll);
+  assert.deepEqual(await problems(), ['notice following_retries']);
+  const [sinceMs, { revision }] = [polls.now(), await api.store.get('leader')];
+  await polled();
+  assert.equal((await api.store.get('leader')).revision, revision);
+  await until(async () => (await status())?.poll?.is_lasting);
+  assert.ok(polls.now() - sinceMs > 290_000);
+  git.failure = undefined;
+  assert.deepEqual([(await push('web:2')).state, await problems()], ['deployed', []]);
+  git.failure = new PhotonError('git_denied', 'the key is refused');
+  await until(async () => (await status())?.poll);
+  assert.deepEqual(await problems(), ['warning following_blocked']);
+});
+
+test('a rollback pauses the following until a user resumes it, and a variable does not', async (t) => {
+  const { admin, attemptOf, git, image, open, polls, problems, push, until } = await bed(t);
+  await open();
+  await collect(ops.setStackVariables(admin, { stack, setVariables: { A: 'b' } }));
+  await push('web:2');
+  await collect(ops.rollbackStack(admin, { stack, to: 1 }));
+  const [commit, laterMs] = [git.push(url, composeOf('web:3')), polls.now() + 180_000];
+  await until(() => polls.now() > laterMs);
+  assert.deepEqual([await image(), await problems()], ['web:1', ['notice following_paused']]);
+  await ops.resumeStack(admin, { stack });
+  assert.deepEqual([(await attemptOf(commit)).state, await image(), await problems()], ['deployed', 'web:3', []]);
+});
+
+test("a commit has the rights of the stack's deployer, even if an admin connected the repository", async (t) => {
+  const { api, image, open, push } = await bed(t);
+  await open();
+  const { message, state } = await push('web:2', 'volumes: [data:/data]\nvolumes: { data: { name: bank_data } }');
+  assert.deepEqual([state, await image()], ['failed', 'web:1']);
+  assert.match(message ?? '', /bank_data/);
+  assert.equal((await push('web:2', 'privileged: true')).state, 'needs_grant');
+  assert.deepEqual([await readRecords(api, 'grant'), await image()], [[], 'web:1']);
+});
+
+test('host access waits for an operator, who approves exactly the commit that was checked', async (t) => {
+  const { admin, api, attemptOf, history, image, lead, open, problems, push } = await bed(t);
+  await open();
+  const pinned = `web@sha256:${'a'.repeat(64)}`;
+  const first = await push(pinned, 'cap_add: [NET_ADMIN]');
+  const { commit } = await push(pinned, 'privileged: true\n    container_name: of-operators');
+  assert.deepEqual(await problems(), ['warning commit_needs_grant']);
+  const approve = (id: string, confirmed: string[] = []) => collect(ops.approveCommit(admin, { stack, commit: id, confirmed }));
+  await assert.rejects(approve(first.commit), { code: 'conflict' });
+  await lead(0);
+  await collect(ops.setStackVariables(admin, { stack, setVariables: { UNCHECKED: '1' } }));
+  await assert.rejects(approve(commit), { code: 'conflict' });
+  await lead();
+  await ops.resumeStack(admin, { stack });
+  await attemptOf(commit);
+  const asked = await approve(commit).catch((thrown: unknown) => thrown);
+  assert.ok(asked instanceof GrantNeeded, String(asked));
+  await approve(
+    commit.slice(0, 7),
+    asked.requests.map(({ id }) => id),
+  );
+  await attemptOf(commit, ['deployed']);
+  assert.deepEqual([await image(), await problems(), (await history())[0]?.created_by], [pinned, [], 'anna']);
+  assert.equal((await readRecord(api, 'service', ['shop-web']))?.run?.container_name, undefined);
+  assert.equal((await push(pinned, 'privileged: true\n    command: [evil]')).state, 'needs_grant');
+});
+
+test('if an approved commit fails, and its rollback needs a grant, the problem names the deployment for the operator', async (t) => {
+  const { admin, attemptOf, open, push } = await bed(t);
+  await open();
+  const { commit } = await push(`bad@sha256:${'a'.repeat(64)}`, 'privileged: true');
+  const asked = await collect(ops.approveCommit(admin, { stack, commit })).catch((thrown: unknown) => thrown);
+  assert.ok(asked instanceof GrantNeeded, String(asked));
+  await collect(ops.approveCommit(admin, { stack, commit, confirmed: asked.requests.map(({ id }) => id) }));
+  assert.match((await attemptOf(commit, ['deployed', 'failed'])).message ?? '', /could not roll back to deployment 1 .*only an operator/);
+});
+
+test('a token is stored only after it has worked, never in plaintext, and goes to no other URL', async (t) => {
+  const { admin, api, connect, contextOf, git, open, polled, status, until } = await bed(t);
+  const token = 'very-secret-token';
+  await assert.rejects(connect({ token }), { code: 'git_denied' });
+  await assert.rejects(connect({ url: `https://${token}@git.example/shop.git` }), { code: 'invalid_argument' });
+  assert.deepEqual([await readRecords(api, 'stack'), await readRecords(api, 'secret', [stack])], [[], []]);
+  await open();
+  await connect({ token, path: '.', routes: [{ host: 'shop.internal', port: 80 }] });
+  await polled();
+  assert.equal(git.requests.at(-1)?.remote.token, token);
+  assert.ok(!JSON.stringify((await api.store.list('')).kvs).includes(token));
+  const thief = 'https://thief.example/shop.git';
+  git.push(thief, composeOf('web:1'));
+  await connect({ url: thief }, contextOf({ name: 'eve', roles: [{ role: 'deployer', stack }] }));
+  await polled();
+  assert.deepEqual(
+    git.requests.filter(({ remote }) => remote.url === thief && remote.token),
+    [],
+  );
+  assert.equal((await readRecord(api, 'stack', [stack]))?.source?.git?.routes?.length, 1);
+  await collect(ops.deleteStack(admin, { stack, force: true }));
+  await until(async () => !(await status()));
+  assert.deepEqual(
+    (await readRecords(api, 'secret', [stack])).filter(({ name }) => name.startsWith('git:')),
+    [],
+  );
+});
+
+test('the host key is pinned, and the deploy key stays until it is replaced', async (t) => {
+  const { admin, connect, git } = await bed(t);
+  const ssh = { url: 'git@git.example:shop.git' };
+  const keyOfRefusal = async (more = {}) => {
+    const error = await connect({ ...ssh, ...more }).then(() => undefined, asPhotonError);
+    return /ssh-ed25519 \S+ shop@demo$/.exec(error?.next ?? '')?.[0] ?? assert.fail(String(error));
+  };
+  const key = await keyOfRefusal();
+  assert.equal(await keyOfRefusal(), key);
+  assert.notEqual(await keyOfRefusal({ newKey: true }), key);
+  git.push(ssh.url, composeOf('web:1'));
+  await assert.rejects(connect({ ...ssh, fingerprint: 'SHA256:other' }), { code: 'host_key_changed' });
+  const [fingerprint = ''] = /SHA256:[\w+/]+/.exec((await connect(ssh)).events[0]?.message ?? '') ?? [];
+  const record = await readRecord(admin, 'stack', [stack]);
+  const source = { git: { ...record?.source?.git, host_key: `ssh-ed25519 ${'B'.repeat(68)}` } };
+  await admin.store.transact([], [{ type: 'put', key: keyOf('demo', 'stack', stack), value: JSON.stringify({ ...record, source }) }]);
+  await assert.rejects(connect(ssh), { code: 'host_key_changed' });
+  await connect({ ...ssh, fingerprint });
+});
+
+test('a repository replaces the services of local files only with a confirmation', async (t) => {
+  const { admin, connect, open } = await bed(t);
+  await open();
+  assert.deepEqual([await ops.disconnectStack(admin, { stack }), await ops.disconnectStack(admin, { stack })], [true, false]);
+  await assert.rejects(ops.pauseStack(admin, { stack }), { code: 'not_found' });
+  await assert.rejects(connect(), /services from other files/);
+  await connect({ prune: true });
+});
+
+test('a signed webhook at any controller causes a poll, and no other request does', async (t) => {
+  const { admin, api, attemptOf, git, open, polled, polls, status } = await bed(t, 2);
+  await open();
+  const { secret } = await ops.stackWebhook(admin, { stack });
+  const body = '{"after": "ignored"';
+  const send = async (headers: Record<string, string>, name = stack, sent = body) =>
+    (await api.send(webhookPath(name), { method: 'POST', body: sent, headers, controller: 1 })).resume().statusCode;
+  const signature = createHmac('sha256', secret).update(body).digest('hex');
+  const github = { 'x-hub-signature-256': `sha256=${signature}` };
+  const refused = [
+    await send({}),
+    await send({ 'x-gitlab-token': '' }),
+    await send(github, 'blog'),
+    await send(github, '..%2Fa'),
+    await send(github, stack, '{}'),
+  ];
+  assert.deepEqual([refused, (await status())?.webhook_at], [[401, 401, 401, 401, 401], undefined]);
+  for (const headers of [github, { 'x-gitea-signature': signature }, { 'x-gitlab-token': secret, 'content-type': 'text/plain' }]) {
+    await polled();
+    const [commit, sentMs] = [git.push(url, composeOf('web:1')), polls.now()];
+    assert.equal(await send(headers), 204);
+    await attemptOf(commit, ['fetching', 'deploying', ...ends]);
+    assert.ok(polls.now() - sentMs < 50_000, 'earlier than the next poll');
+  }
+  assert.notEqual((await ops.stackWebhook(admin, { stack, rotate: true })).secret, secret);
+  assert.equal(await send(github), 401);
+  assert.ok((await Promise.all(Array.from({ length: 150 }, () => send({})))).includes(429));
+});

@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ctl, ctlWith, testContext } from '#cli/testing/context.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { readRecord } from '#ops/store/read.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
+import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
+
+const [url, since] = ['https://git.example/shop.git', '2026-12-01T00:00:00Z'];
+const from = ['stack', 'deploy', 'shop', '--from', url];
+
+async function bed() {
+  const git = new MemoryGit();
+  const context = testContext({ openAgents: new MemoryAgents({ n1: { git, buildLog: ['compiling \u001b[2J'] } }).openAgents });
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: since });
+  await putBuilder(context, 'n1');
+  const commit = git.push(url, { 'compose.yaml': 'services: { web: { image: web } }' });
+  const source = async () => (await readRecord(context, 'stack', ['shop']))?.source?.git;
+  /** Runs a command, and reports this attempt for its request, as the controller would. */
+  const answered = async (start: () => Promise<number>, attempt: object): Promise<number> => {
+    const before = (await source())?.request;
+    const running = start();
+    while ((await source())?.request === before) await Promise.race([running, context.clock.advance(10)]);
+    await putAs(context, keyOf('demo', 'stack-status', 'shop'), {
+      stack: 'shop',
+      attempt: { commit, since, request: (await source())?.request, ...attempt },
+    });
+    return settle(context, running);
+  };
+  return { answered, context, git, source };
+}
+
+test('stack deploy --from shows the build, and exits with 0 only if its own commit is deployed', async () => {
+  const { answered, context, source } = await bed();
+  const deploy =
+    (...flags: string[]) =>
+    () =>
+      ctl(context, ...from, ...flags);
+  assert.equal(await answered(deploy('--host', 'shop.example.org'), { state: 'deployed', has_build_log: true }), 0);
+  assert.match(context.printed.out, /follows main of \S+, host shop.example.org\n[^]*compiling [^]*is deployed\n$/);
+  assert.ok(!context.printed.out.includes('\u001b'));
+  assert.equal(await answered(deploy(), { state: 'deployed', commit: 'a'.repeat(40) }), 1);
+  assert.equal(await answered(deploy(), { state: 'failed', message: 'no compiler' }), 1);
+  assert.match(context.printed.out, /has failed: no compiler\n$/);
+  assert.match(context.printed.err, /stack resume shop\n$/);
+  assert.equal((await source())?.routes?.length, 1);
+  assert.equal(await answered(deploy('--no-host', '--wait=10s'), { state: 'fetching' }), 3);
+  assert.deepEqual((await source())?.routes, []);
+});
+
+test('the token comes from stdin, or from a prompt after a refusal', async () => {
+  const { answered, context, git } = await bed();
+  await answered(() => ctlWith(context, { input: 'piped\n' }, ...from, '--token-file', '-'), { state: 'deployed' });
+  assert.equal(git.requests.at(-1)?.remote.token, 'piped');
+  git.failure = new PhotonError('git_denied', 'the server refuses the token');
+  await assert.rejects(ctl(context, ...from), (error: PhotonError) => /--token-file/.test(error.explain()));
+  const ask = async (_question: string, isSecret?: boolean): Promise<string> => {
+    git.failure = undefined;
+    return isSecret ? 'typed' : 'echoed';
+  };
+  await answered(() => ctl({ ...context, terminal: { ...context.terminal, ask } }, ...from), { state: 'deployed' });
+  assert.equal(git.requests.at(-1)?.remote.token, 'typed');
+});
+
+test('an option that would be ignored is refused, and nothing is written', async () => {
+  const { context, source } = await bed();
+  for (const flag of ['--dry-run', '--build'])
+    assert.equal(await ctl(context, ...from, flag).catch((error: { exitCode: number }) => error.exitCode && 2), 2);
+  await assert.rejects(ctl(context, 'stack', 'deploy', 'shop', '--ref', 'main'), /--ref needs --from/);
+  await assert.rejects(ctl(context, ...from, '--new-key'), { code: 'invalid_argument' });
+  await assert.rejects(ctl(context, ...from, '--ref', 'mian'), { code: 'not_found' });
+  assert.equal(await source(), undefined);
+});

@@ -1,0 +1,196 @@
+// stack deploy --from, and stack pause|resume|approve|webhook|disconnect: stacks that follow a git repository.
+import { type Command, Option } from '@commander-js/extra-typings';
+import { parseHostFlag } from '#compose/added-routes.ts';
+import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { parseGitUrl } from '#model/stacks/git.ts';
+import type { ConnectInput } from '#ops/stacks/following.ts';
+import { type CommitRequest, shortCommit } from '#plan/stacks/following.ts';
+import { visible } from '#platform/terminal.ts';
+import { collect, waitFlag } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { readSources } from '#cli/core/sources.ts';
+import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
+import { follow, printResult, printText, progressContext } from '#cli/output/result.ts';
+import { followCompose, printPublished, printStackEvent } from '#cli/output/stack.ts';
+import { followWait } from '#cli/output/wait.ts';
+import { exitCodeOf } from '#cli/output/written.ts';
+import type { ComposeFlags } from './compose-bundle.ts';
+
+/** Longer than a build and a rollout. */
+const defaultWaitMs = 2 * 3_600_000;
+const localOnly = ['build', 'dryRun', 'keepImages', 'takeOver', 'dataOn', 'ignoreDataOn'];
+
+/** Adds the options of `stack deploy` for a repository. */
+export function gitOptions<Arguments extends unknown[], Options extends Record<string, unknown>>(command: Command<Arguments, Options>) {
+  return command
+    .addOption(new Option('--from <url>', 'deploy from a git repository, wait for that, and deploy each new commit').conflicts(localOnly))
+    .option('--ref <ref>', 'with --from: the branch, tag or commit; by default the default branch')
+    .option('--path <dir>', 'with --from: the directory of the compose files in the repository')
+    .option('--host <host[=service[:port]]>', 'with --from: add a route; may be given more than once', collect)
+    .option('--no-host', 'with --from: remove the routes of an earlier --host')
+    .option('--token-file <file>', 'with --from: file with a token for HTTPS, or - for stdin')
+    .option('--host-key <fingerprint>', 'with --from: the key that the SSH server must have, such as SHA256:…')
+    .option('--new-key', 'with --from: replace the deploy key');
+}
+
+interface GitFlags extends ComposeFlags, GrantFlags {
+  ref?: string | undefined;
+  path?: string | undefined;
+  host?: string[] | false | undefined;
+  tokenFile?: string | undefined;
+  hostKey?: string | undefined;
+  newKey?: boolean | undefined;
+  prune: boolean;
+  wait?: number | undefined;
+}
+
+/** Throws `invalid_argument` if a flag needs `--from`. */
+export function refuseGitFlags({ host, hostKey, newKey, path, ref, tokenFile }: Partial<GitFlags>): void {
+  const [flag] =
+    Object.entries({ host, 'host-key': hostKey, 'new-key': newKey, path, ref, 'token-file': tokenFile }).find(
+      ([, value]) => value !== undefined,
+    ) ?? [];
+  if (flag !== undefined) throw new PhotonError('invalid_argument', `--${flag} needs --from URL`);
+}
+
+/** Connects a stack to a repository, and waits for its first commit. On a terminal, asks for the credentials that are missing. */
+export async function deployFrom(
+  context: Context,
+  stack: string,
+  url: string,
+  flags: GitFlags,
+  stdin: () => Promise<Uint8Array>,
+): Promise<number> {
+  const { envFile, file, host, hostKey: fingerprint, newKey = false, path, profile, prune, ref, tokenFile } = flags;
+  const { terminal } = progressContext(context);
+  const token = tokenFile === undefined ? undefined : (await readSources(tokenFile, stdin))[0]?.text.trim();
+  if (token === '') throw new PhotonError('invalid_argument', 'the token is empty', { where: tokenFile });
+  const lists = {
+    files: file?.slice(),
+    env_files: envFile?.slice(),
+    profiles: profile?.slice(),
+    routes: host === false ? [] : host?.map(parseHostFlag),
+  };
+  const input: ConnectInput = { stack, url, ref, path, ...lists, token, fingerprint, newKey, prune };
+  const connect = (given: ConnectInput) => follow(context.ops.connectStack(given), (event) => printStackEvent(terminal, event));
+  const request = await connect(input).catch(async (thrown: unknown) => {
+    const [error, { scheme }] = [asPhotonError(thrown), parseGitUrl(url)];
+    if (error.code !== 'git_denied' || !terminal.ask || token !== undefined || scheme === 'http') throw thrown;
+    terminal.err(`${visible(scheme === 'ssh' ? error.explain() : error.describe())}\n`);
+    if (scheme === 'https') return connect({ ...input, token: (await terminal.ask(`token for ${url}: `, true)).trim() });
+    await terminal.ask('Press Enter when you have added the key. ');
+    return connect({ ...input, newKey: false });
+  });
+  return showCommit(context, stack, request, flags);
+}
+
+/** Shows the build and the deployment of a commit, and returns the exit code. With `allowHostAccess`, it approves the commit. */
+async function showCommit(
+  context: Context,
+  stack: string,
+  request: CommitRequest,
+  flags: GrantFlags & Pick<GitFlags, 'wait'>,
+): Promise<number> {
+  const { clock, ops } = context;
+  const [{ terminal }, { wait = defaultWaitMs }] = [progressContext(context), flags];
+  const untilMs = clock.monotonic() + wait;
+  const show = (untilBuild: boolean) =>
+    followWait(
+      context,
+      ops.waitCommit({ stack, ...request, untilBuild, timeoutMs: Math.max(1, Math.floor(untilMs - clock.monotonic())) }),
+      wait,
+    );
+  let ended = await show(true);
+  if (ended.outcome === 'done' && ended.attempt?.has_build_log) {
+    await printBuild(context, stack, { ...request, commit: ended.attempt.commit }, untilMs);
+    ended = await show(false);
+  }
+  const { attempt, code, outcome } = ended;
+  if (attempt?.state === 'needs_grant' && flags.allowHostAccess) return approve(context, stack, attempt.commit, flags);
+  printResult(context, attempt ?? null, () => undefined);
+  for (const note of attempt?.notes ?? []) terminal.err(`${visible(note)}\n`);
+  if (outcome === 'failed' && (attempt?.state === 'failed' || attempt?.state === 'needs_grant')) {
+    const reason = attempt.state === 'failed' ? 'commit_failed' : 'commit_needs_grant';
+    terminal.err(`to fix it: ${adviceOn(reason, {}, { stack, commit: shortCommit(attempt.commit) })}\n`);
+  }
+  if (outcome !== 'done') return code;
+  printPublished(terminal, await follow(ops.stackStatus({ stack }), () => undefined));
+  for (const url of await ops.stackUrls({ stack })) terminal.out(`${url}\n`);
+  return code;
+}
+
+/** Prints the log of a build, for which the builder may not be ready yet. The wait reports every failure. */
+async function printBuild(context: Context, stack: string, request: CommitRequest & { commit: string }, untilMs: number): Promise<void> {
+  const { clock, ops, terminal } = progressContext(context);
+  const late = new AbortController();
+  const timer = clock.after(untilMs - clock.monotonic(), () => late.abort());
+  const signal = AbortSignal.any([context.signal, late.signal]);
+  for (let isLast = false; !signal.aborted; ) {
+    const log = ops.buildLog({ stack, commit: request.commit, follow: true }, { signal });
+    const error = await follow(log, ({ text }) => terminal.out(`${visible(text)}\n`)).then(() => undefined, asPhotonError);
+    if (error?.code !== 'not_found' || isLast) break;
+    const { attempt, outcome } = await follow(ops.waitCommit({ stack, ...request, timeoutMs: 1000 }), () => undefined);
+    isLast = outcome !== 'timed_out' || attempt?.state !== 'building';
+  }
+  timer.cancel();
+}
+
+async function approve(context: Context, stack: string, commit: string, flags: GrantFlags & Pick<GitFlags, 'wait'>): Promise<number> {
+  const { terminal } = progressContext(context);
+  const approved = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+    followCompose(terminal, context.ops.approveCommit({ stack, commit, ...consent }), consent.confirmed !== undefined),
+  );
+  if (!approved) return exitCodes.invalid;
+  const { written, ...request } = approved;
+  const code = exitCodeOf(written);
+  return code === exitCodes.done ? showCommit(context, stack, request, { ...flags, allowHostAccess: false }) : code;
+}
+
+/** Adds these commands below `stack`. */
+export function addFollowingCommands(stacks: Command): void {
+  stacks
+    .command('pause <stack>')
+    .description('stop deploying new commits')
+    .run(async (context, stack) => {
+      await context.ops.pauseStack({ stack });
+      printText(context, { stack }, () => `${stack} is paused; to continue: photoncloud-ctl stack resume ${stack}\n`);
+    });
+  stacks
+    .command('resume <stack>')
+    .description('deploy the latest commit, even if it has failed before, and follow the repository again')
+    .addOption(waitFlag())
+    .run(async (context, stack, { wait }) => {
+      const request = await context.ops.resumeStack({ stack });
+      if (wait !== undefined) return showCommit(context, stack, request, { allowHostAccess: false, wait });
+      return printText(
+        context,
+        request,
+        () => `${stack} follows its repository; to see the progress: photoncloud-ctl stack status ${stack}\n`,
+      );
+    });
+  stacks
+    .command('approve <stack> <commit>')
+    .description('grant the host access that a commit waits for, deploy it, and wait for that')
+    .addOption(allowFlag())
+    .addOption(laterFlag())
+    .run((context, stack, commit, flags) => approve(context, stack, commit, flags));
+  stacks
+    .command('webhook <stack>')
+    .description('print the URL and the secret for a webhook of GitHub, GitLab or Gitea')
+    .option('--rotate', 'replace the secret', false)
+    .run(async (context, stack, { rotate }) => {
+      const webhook = await context.ops.stackWebhook({ stack, rotate });
+      printText(context, webhook, ({ secret, url }) => `URL:    ${url}\nsecret: ${secret}\n`);
+      const advice = 'The git server must reach this address, and trust: photoncloud-ctl cert root. For a public one, set dashboard_host';
+      if (!webhook.is_dashboard_host) context.terminal.err(`${advice}\n`);
+    });
+  stacks
+    .command('disconnect <stack>')
+    .description('stop following the repository, and delete its credentials; the services stay')
+    .run(async (context, stack) => {
+      const changed = await context.ops.disconnectStack({ stack });
+      if (!changed) throw new PhotonError('not_found', `the stack ${stack} follows no repository`);
+      printText(context, { stack }, () => `${stack} is disconnected; revoke its token or deploy key at the git server\n`);
+    });
+}

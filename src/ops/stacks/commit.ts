@@ -1,0 +1,65 @@
+// Deploys one commit of the repository that a stack follows, for the controller and for an operator's approval.
+// Guarantees: a token is sent only to the URL for which a user gave it.
+import { withRoutes } from '#compose/added-routes.ts';
+import type { GitSource, Stack } from '#model/core/generated.ts';
+import { gitSecret, type SecretId } from '#model/secrets/secrets.ts';
+import { type GitRemote, parseGitUrl } from '#model/stacks/git.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { hasSecret } from '#ops/store/change.ts';
+import type { Written } from '#ops/store/written.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import type { DeployKey } from '#pki/deploy-key.ts';
+import { plainText } from '#plan/explain/problems/alert-texts.ts';
+import { buildProject } from './build.ts';
+import { deployStack } from './deploy.ts';
+import type { StackContext } from './directories.ts';
+import type { StackEvent } from './events.ts';
+import { openRepository } from './repository.ts';
+
+/** Returns the text of a secret; undefined if it does not exist. */
+export async function readText(context: SecretsContext, id: SecretId): Promise<string | undefined> {
+  return (await hasSecret(context, id)) ? String((await withSecrets(context, (secrets) => secrets.read(id))).value) : undefined;
+}
+
+export async function readDeployKey(context: SecretsContext, stack: string): Promise<DeployKey | undefined> {
+  const text = await readText(context, gitSecret(stack, 'key'));
+  return text === undefined ? undefined : JSON.parse(text);
+}
+
+/** Returns the repository of a stack with the credentials that are stored for it. */
+export async function remoteOf(context: SecretsContext, stack: string, git: Pick<GitSource, 'host_key' | 'url'>): Promise<GitRemote> {
+  const { host_key: hostKey, url } = git;
+  if (parseGitUrl(url).scheme === 'ssh') {
+    const key = await readDeployKey(context, stack);
+    return { url, ...(key && { private_key: key.private_key }), ...(hostKey !== undefined && { host_key: hostKey }) };
+  }
+  const text = (await readText(context, gitSecret(stack, 'token'))) ?? '';
+  return text.startsWith(`${url}\n`) ? { url, token: text.slice(url.length + 1) } : { url };
+}
+
+export interface CommitInput extends Consent {
+  /** As it was read: a later deployment is a conflict. */
+  record: Stack;
+  git: GitSource;
+  remote: GitRemote;
+  commit: string;
+  /** Those of the cluster. */
+  variables: Record<string, string>;
+  /** Called before the builds, if the commit has any. */
+  onBuild?: () => Promise<unknown>;
+}
+
+/** Reads a commit, builds its images, and deploys it. Throws as `readProject`, `buildProject` and `deployStack`. */
+export async function* deployCommit(
+  context: StackContext,
+  { commit, git, onBuild, record: { deployments, stack }, remote, variables, ...consent }: CommitInput,
+): AsyncGenerator<StackEvent, Written[]> {
+  const { env_files, files: names, path, profiles, routes = [] } = git;
+  const repository = await openRepository(context, { stack, remote });
+  const project = await repository.readProject({ commit, path, names, env_files, profiles, variables });
+  if (project.builds.length > 0) await onBuild?.();
+  const bundle = withRoutes(await buildProject(context, { stack, node: repository.node, remote, project, variables }), routes);
+  const origin = { type: 'commit', commit, subject: plainText(project.subject, 200) } as const;
+  const input = { ...consent, stack, bundle, origin, basedOn: deployments?.[0]?.number ?? 0, prune: true };
+  return yield* deployStack({ ...context, directories: repository.directories(commit) }, input);
+}

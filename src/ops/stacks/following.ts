@@ -1,0 +1,258 @@
+// Connects a stack to a git repository, and controls how the controller follows it.
+// Guarantees: a source and its token are stored only after a builder has read the ref with them. A pinned host key changes only if the
+// user names the fingerprint of the new one.
+import { PhotonError } from '#model/core/errors.ts';
+import type { CommitAttempt, GitSource, Stack } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { gitSecret, gitSecretKinds, type SecretId } from '#model/secrets/secrets.ts';
+import { parseGitUrl, webhookPath } from '#model/stacks/git.ts';
+import { checkStackName } from '#model/stacks/rules.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
+import { hasSecret, readValid, validated } from '#ops/store/change.ts';
+import { mirroredEntry } from '#ops/store/mirrored-records.ts';
+import { readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { type Row, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
+import type { Written } from '#ops/store/written.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import { createDeployKey } from '#pki/deploy-key.ts';
+import { recordIn } from '#plan/core/entries.ts';
+import { type CommitRequest, commitProgress, describeDeployed, followingObstacles, shortCommit } from '#plan/stacks/following.ts';
+import { deployCommit, readDeployKey, readText, remoteOf } from './commit.ts';
+import type { StackContext } from './directories.ts';
+import type { StackEvent } from './events.ts';
+import { changeStackRecord, readStackRecord, readVariables } from './record.ts';
+import { readStack } from './records.ts';
+import { openRepository } from './repository.ts';
+
+/** The input of `connectStack`. An absent setting stays as it is. */
+export interface ConnectInput {
+  stack: string;
+  url: string;
+  /** Default: the default branch of the repository. */
+  ref?: string | undefined;
+  path?: string | undefined;
+  files?: string[] | undefined;
+  env_files?: string[] | undefined;
+  profiles?: string[] | undefined;
+  routes?: GitSource['routes'] | undefined;
+  /** For HTTPS. */
+  token?: string | undefined;
+  /** Of the SSH server's key, such as `SHA256:…`. Without it, the key of the first contact is pinned. */
+  fingerprint?: string | undefined;
+  /** Replaces the deploy key. */
+  newKey?: boolean;
+  /** Confirms that the repository replaces the services that the stack has from other files. */
+  prune?: boolean;
+}
+
+function putText(context: SecretsContext, id: SecretId, text: string): Promise<unknown> {
+  return withSecrets(context, (secrets) => secrets.put({ ...id, value: Buffer.from(text) }));
+}
+
+function gitOf(stack: string, record: Stack | undefined): GitSource {
+  if (record?.source?.git) return record.source.git;
+  throw new PhotonError('not_found', `the stack ${stack} follows no repository`, {
+    next: `To connect one: photoncloud-ctl stack deploy ${stack} --from URL`,
+  });
+}
+
+async function changeGit(context: OpContext, stack: string, change: (git: GitSource) => GitSource): Promise<void> {
+  await changeStackRecord(context, stack, (record) => ({ ...record, source: { git: change(gitOf(stack, record)) } }));
+}
+
+/**
+ * Makes a stack follow a repository, and returns the input of `waitCommit`. Throws `git_denied` if the server refuses the credentials;
+ * for SSH, the error has the deploy key that it must accept. Throws `host_key_changed`, and as `openRepository`.
+ * @role deployer for stacks, changes, secret
+ */
+export async function* connectStack(context: StackContext, input: ConnectInput): AsyncGenerator<MessageEvent, CommitRequest> {
+  const { fingerprint, newKey, prune, stack, token, url, ...settings } = input;
+  checkStackName(stack);
+  const { scheme, user } = parseGitUrl(url);
+  const isSsh = scheme === 'ssh';
+  if (isSsh ? token !== undefined : fingerprint !== undefined || newKey === true)
+    throw new PhotonError('invalid_argument', isSsh ? 'a token needs a URL with https' : 'a host key and a deploy key need a URL for SSH');
+  const before = (await readStackRecord(context, stack))?.source?.git;
+  if (!before && prune !== true && (yield* readStack(context, stack)).services.length > 0)
+    throw new PhotonError('invalid_argument', `the stack ${stack} has services from other files; nothing was written`, {
+      next: 'To replace them with those of the repository, add --prune. Set the values of your local .env first, with stack set-env',
+    });
+  const { host_key: _pinned, paused: _paused, ...kept } = before ?? {};
+  const given = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
+  const git: GitSource = { ref: 'HEAD', ...kept, ...given, url, request: context.random.hex(8) };
+  validated('stack', { stack, source: { git } });
+  if (isSsh) git.host_key = yield* pinHostKey(context, input, before);
+  const publicKey = isSsh ? await ensureDeployKey(context, stack, newKey === true) : undefined;
+  const remote = { ...(await remoteOf(context, stack, git)), ...(token !== undefined && { token }) };
+  // GitHub accepts a token in place of the user, and viewers read the URL.
+  if (!isSsh && user !== undefined && (remote.token ?? user) === user)
+    throw new PhotonError('invalid_argument', 'the URL has a user or a token; nothing was written', {
+      next: 'Remove it, and give the token with --token-file. A user belongs into the URL only together with a token',
+    });
+  const repository = await openRepository(context, { stack, remote });
+  const { commit, ref } = await repository.resolve(settings.ref ?? before?.ref).catch((thrown: unknown) => {
+    if (!(thrown instanceof PhotonError && thrown.code === 'git_denied')) throw thrown;
+    const next = isSsh
+      ? `Check the URL, and add this read-only deploy key in the settings of the repository: ${publicKey}`
+      : 'Check the URL, and give a token that may read the repository: --token-file FILE';
+    throw new PhotonError(thrown.code, thrown.describe(), { next });
+  });
+  if (token !== undefined) await putText(context, gitSecret(stack, 'token'), `${url}\n${token}`);
+  await changeStackRecord(context, stack, (record) => ({ ...record, source: { git: { ...git, ref } } }));
+  yield { type: 'note', message: describeSource(stack, { ...git, ref }) };
+  return { request: git.request, commit };
+}
+
+async function* pinHostKey(
+  context: StackContext,
+  { fingerprint: expected, stack, url }: ConnectInput,
+  before: GitSource | undefined,
+): AsyncGenerator<MessageEvent, string> {
+  const { host, port } = parseGitUrl(url);
+  const previous = before && parseGitUrl(before.url);
+  const pinned = previous?.host === host && previous.port === port ? before?.host_key : undefined;
+  const { fingerprint, host_key: key } = await (await openRepository(context, { stack, remote: { url } })).scanHostKey();
+  if (expected === undefined ? (pinned ?? key) !== key : expected !== fingerprint)
+    throw new PhotonError('host_key_changed', `${host} has the host key ${fingerprint}, not ${expected ?? 'the pinned one'}`, {
+      next: 'Ask the operator of the server for its fingerprint, and give it with --host-key',
+    });
+  if (key !== pinned) yield { type: 'note', message: `${host} has the host key ${fingerprint}; no other is accepted from now on` };
+  return key;
+}
+
+/** Creates the deploy key of a stack unless it has one, and returns its public part. */
+async function ensureDeployKey(context: SecretsContext, stack: string, isNew: boolean): Promise<string> {
+  const found = isNew ? undefined : await readDeployKey(context, stack);
+  if (found) return found.public_key;
+  // Without a record, `stack delete` would not find the key.
+  await changeStackRecord(context, stack, (record) => ({ source: {}, ...record }));
+  const key = createDeployKey(`${stack}@${context.clusterId}`);
+  await putText(context, gitSecret(stack, 'key'), JSON.stringify(key));
+  return key.public_key;
+}
+
+function describeSource(stack: string, { files, path, ref, routes, url }: GitSource): string {
+  const parts = [url, ...(path ? [`directory ${path}`] : []), ...(files ?? []), ...(routes ?? []).map(({ host }) => `host ${host}`)];
+  return `${stack} follows ${ref} of ${parts.join(', ')}`;
+}
+
+/** Says which repository a stack follows, which commit it has, and what is waiting. Says nothing if it follows none. */
+export async function* describeFollowing(context: OpContext, stack: string): AsyncGenerator<MessageEvent> {
+  const found = await readOne(context, 'stack', [stack]);
+  const git = recordIn(found)?.source?.git;
+  if (!found?.ok || !git) return;
+  const { modRevision: revision, record } = found.entry;
+  const status = await readRecord(context, 'stack-status', [stack]);
+  const note = (message: string) => ({ type: 'note', message }) as const;
+  yield note(describeSource(stack, git));
+  yield note(describeDeployed(record));
+  for (const { details, message, reason } of followingObstacles(stack, git, status)) {
+    yield note(message);
+    yield note(`  do: ${adviceOn(reason, {}, details)}`);
+  }
+  if (!git.paused) {
+    const { state, text } = commitProgress({ record, revision, status }, git);
+    if (state === 'waiting') yield note(text);
+  }
+  for (const message of status?.attempt?.notes ?? []) yield note(`  ${message}`);
+  if (status?.webhook_at !== undefined) yield note(`last webhook: ${status.webhook_at}`);
+}
+
+/** Stops the deployment of new commits. Throws `not_found`. @role deployer for stacks, changes */
+export function pauseStack(context: OpContext, { stack }: { stack: string }): Promise<void> {
+  const paused = { by: context.operator, at: timestamp(context.clock.now()), cause: 'pause' } as const;
+  return changeGit(context, stack, (git) => ({ paused, ...git }));
+}
+
+/**
+ * Deploys the latest commit, even if it has failed before, and follows the ref again. Returns the input of `waitCommit`. Throws `not_found`.
+ * @role deployer for stacks, changes
+ */
+export async function resumeStack(context: OpContext, { stack }: { stack: string }): Promise<CommitRequest> {
+  const request = context.random.hex(8);
+  await changeGit(context, stack, ({ paused: _paused, ...git }) => ({ ...git, request }));
+  return { request };
+}
+
+/** Stops following for good, and deletes the credentials. The services stay. Returns whether it changed anything. @role deployer for stacks, changes */
+export async function disconnectStack(context: SecretsContext, { stack }: { stack: string }): Promise<boolean> {
+  let isChanged = (await readRecord(context, 'stack', [stack]))?.source?.git !== undefined;
+  if (isChanged) await changeStackRecord(context, stack, ({ source: _source, ...record }) => record);
+  for (const id of gitSecretKinds.map((kind) => gitSecret(stack, kind))) {
+    if (!(await hasSecret(context, id))) continue;
+    await withSecrets(context, (secrets) => secrets.delete(id));
+    isChanged = true;
+  }
+  return isChanged;
+}
+
+/** What a git server needs to send webhooks. */
+export interface Webhook {
+  url: string;
+  secret: string;
+  /** False if the URL is that of a controller, whose certificate is from the cluster's own CA. */
+  is_dashboard_host: boolean;
+}
+
+/** Returns the webhook of a stack, and creates its secret at first, or with `rotate`. Throws `not_found`. @role deployer for stacks, changes, secret */
+export async function stackWebhook(context: SecretsContext, { rotate, stack }: { stack: string; rotate?: boolean }): Promise<Webhook> {
+  gitOf(stack, await readStackRecord(context, stack));
+  const id = gitSecret(stack, 'webhook');
+  const secret = (rotate === true ? undefined : await readText(context, id)) ?? context.random.hex(32);
+  await putText(context, id, secret);
+  const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
+  const [api = ''] = (await readRecords(context, 'controller')).flatMap((one) => one.api);
+  return { url: (host === undefined ? api : `https://${host}`) + webhookPath(stack), secret, is_dashboard_host: host !== undefined };
+}
+
+/**
+ * Deploys the commit that waits for host access, and grants it. `commit`: its id, or at least 7 of its first digits. Throws `conflict` if
+ * another commit waits, or none, and as `deployStack`.
+ * @role operator, changes
+ */
+export async function* approveCommit(
+  context: StackContext,
+  { commit, stack, ...consent }: { stack: string; commit: string } & Consent,
+): AsyncGenerator<StackEvent, CommitRequest & { written: Written[] }> {
+  const { modRevision, record } = await readValid(context, 'stack', [stack]);
+  const git = gitOf(stack, record);
+  const attempt = (await readRecord(context, 'stack-status', [stack]))?.attempt;
+  // The controller has checked exactly these settings and variables against the rights of a deployer.
+  const isWaiting = attempt?.state === 'needs_grant' && attempt.stack_revision === modRevision;
+  if (!isWaiting || commit.length < 7 || !attempt.commit.startsWith(commit))
+    throw new PhotonError('conflict', `${isWaiting ? `commit ${shortCommit(attempt.commit)}` : 'no commit'} waits for a grant now`, {
+      where: `stack ${stack}`,
+      next: `See: photoncloud-ctl stack status ${stack}`,
+    });
+  const [remote, variables] = [await remoteOf(context, stack, git), await readVariables(context, record)];
+  const written = yield* deployCommit(context, { ...consent, record, git, remote, variables, commit: attempt.commit });
+  // The controller waits for the services, and rolls back if they fail.
+  return { request: git.request, commit: attempt.commit, written };
+}
+
+/**
+ * Waits until the commit of a request is deployed, or with `untilBuild` until its build has begun. Fails if the commit does, needs a
+ * grant, or is replaced by a later one. Returns its attempt too.
+ * @role viewer for stacks
+ */
+export async function* waitCommit(
+  context: OpContext,
+  { stack, timeoutMs, untilBuild, ...request }: CommitRequest & { stack: string; timeoutMs: number; untilBuild?: boolean },
+): AsyncGenerator<WaitEvent, WaitResult & { attempt?: CommitAttempt }> {
+  const { clusterId } = context;
+  let attempt: CommitAttempt | undefined;
+  const evaluate: Row['evaluate'] = (mirror) => {
+    const status = mirroredEntry(clusterId, mirror, 'stack-status', stack)?.record;
+    attempt = status?.attempt?.request === request.request ? status.attempt : undefined;
+    if (untilBuild === true && attempt?.has_build_log) return { state: 'done', text: `commit ${shortCommit(attempt.commit)}: building` };
+    const entry = mirroredEntry(clusterId, mirror, 'stack', stack);
+    return commitProgress(entry && { record: entry.record, revision: entry.modRevision, status }, request);
+  };
+  const watched = [keyOf(clusterId, 'stack', stack), keyOf(clusterId, 'stack-status', stack)];
+  const result = yield* waitRows(context, { rows: [{ name: stack, evaluate }], watched }, timeoutMs);
+  return { ...result, ...(attempt && { attempt }) };
+}

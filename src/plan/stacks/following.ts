@@ -1,0 +1,144 @@
+// Decides what the controller does for a stack that follows a repository, and what it reports. Pure.
+// Guarantees: only the latest commit is deployed. A commit that has failed is tried again only at a user's request. No commit overwrites
+// a user's own deployment.
+import type { ErrorCode } from '#model/core/errors.ts';
+import type { CommitAttempt, Deployment, GitSource, Stack, StackStatus } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
+import type { BackoffRule } from '#plan/core/backoff.ts';
+import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+
+type Trouble = NonNullable<StackStatus['poll']>;
+
+export const pollEveryMs = 60_000;
+export const pollBackoff: BackoffRule = { firstMs: 5000, capMs: pollEveryMs, factor: 2, forgetAfterMs: 600_000 };
+export const attemptBackoff: BackoffRule = { firstMs: 2000, capMs: 300_000, factor: 2, forgetAfterMs: 3_600_000 };
+/** A commit whose services are not ready after this time has failed. */
+export const rolloutMs = 1_800_000;
+const lastingMs = 300_000;
+
+/** The states of an attempt that has not ended, in their order. */
+const openStates: readonly CommitAttempt['state'][] = ['fetching', 'building', 'deploying'];
+
+/** The errors that the content of a commit causes. All others may end by themselves, or concern every commit. */
+const ofContent: readonly ErrorCode[] = ['invalid_argument', 'invalid_record', 'too_large', 'process_failed', 'store_denied'];
+const needUser: readonly ErrorCode[] = ['git_denied', 'host_key_changed', 'not_found', 'policy_refused', 'unsupported', ...ofContent];
+
+export const isFaultOfCommit = (code: ErrorCode): boolean => ofContent.includes(code);
+export const shortCommit = (commit: string): string => commit.slice(0, 12);
+
+/** The records of a stack. `revision`: the mod_revision of `record`. */
+export interface Followed {
+  record: Stack;
+  revision: number;
+  status: StackStatus | undefined;
+}
+
+/** Returns the commit to work on; undefined if there is nothing to do. `head`: the commit of the ref, if it is known. */
+export function dueCommit({ record, revision, status }: Followed, head: string | undefined): string | undefined {
+  const [git, attempt] = [record.source?.git, status?.attempt];
+  if (!git || git.paused) return undefined;
+  if (attempt?.state === 'restoring') return attempt.commit;
+  if (attempt?.request !== git.request || (head ?? attempt.commit) !== attempt.commit) return head;
+  // An approval is a deployment, and so changes the record.
+  const isOpen = attempt.state === 'needs_grant' ? attempt.stack_revision !== revision : openStates.includes(attempt.state);
+  return isOpen ? attempt.commit : undefined;
+}
+
+/** Returns the attempt after a step. A repeated one keeps its furthest state, so that retries write nothing. */
+export function advanced(before: CommitAttempt | undefined, step: Omit<CommitAttempt, 'since'>, nowMs: number): CommitAttempt {
+  const isSame = before?.commit === step.commit && before.request === step.request;
+  if (!isSame || before.state === 'needs_grant') return { ...step, since: timestamp(nowMs) };
+  const [from, to] = [openStates.indexOf(before.state), openStates.indexOf(step.state)];
+  if (to >= 0 && to <= from) return { ...before, ...step, state: before.state };
+  const { retry: _over, ...rest } = before;
+  return { ...rest, ...step, since: timestamp(nowMs) };
+}
+
+/** Returns the deployment to restore after a failed commit; undefined if there is none, or if no commit was deployed after it. */
+export function restoreTargetOf({ deployments = [] }: Stack, { restore_to: confirmed }: StackStatus): number | undefined {
+  if (confirmed === undefined) return undefined;
+  const whole = deployments.filter(({ state }) => state !== 'writing' && state !== 'incomplete');
+  const target = whole.find(({ number, origin }) => number <= confirmed || origin.type !== 'commit');
+  return target === deployments[0] ? undefined : target?.number;
+}
+
+/** Returns the trouble after one more failure. The text may differ each time, so it stays unless the code or the severity changes. */
+export function afterTrouble(
+  last: Trouble | undefined,
+  failure: Pick<Trouble, 'message' | 'request'> & { code: ErrorCode },
+  nowMs: number,
+): Trouble {
+  const before = last?.request === failure.request ? last : undefined;
+  const since = before?.since ?? timestamp(nowMs);
+  const isLasting = needUser.includes(failure.code) || nowMs - (parseTimestamp(since) ?? nowMs) >= lastingMs;
+  return before?.is_lasting === isLasting && before.code === failure.code ? before : { ...failure, since, is_lasting: isLasting };
+}
+
+/** Returns the user name under which the controller deploys the commits of a stack. */
+export const followerOf = (stack: string): string => `git/${stack}`;
+
+/** Returns the source of a stack after a deployment: paused, if the next commit would undo what a user has deployed. */
+export function sourceAfter({ source, stack }: Stack, { created_at: at, created_by: by, origin: { type } }: Deployment): Stack['source'] {
+  const git = source?.git;
+  if (!git || git.paused || type === 'commit' || type === 'variables' || type === 'pull' || by === followerOf(stack)) return source;
+  return { ...source, git: { ...git, paused: { by, at, cause: type } } };
+}
+
+/** Explains what keeps a stack from running the latest commit of its ref. */
+export function followingObstacles(stack: string, git: GitSource, status: StackStatus | undefined): ExplainedReason[] {
+  const { paused, request } = git;
+  if (paused) return [{ ...explain('following_paused', { stack, by: paused.by, cause: paused.cause }), since: paused.at }];
+  const ofTrouble = (trouble: Trouble | undefined): ExplainedReason[] => {
+    if (trouble?.request !== request) return [];
+    const details = { stack, problem: trouble.message };
+    return [{ ...explain(trouble.is_lasting ? 'following_blocked' : 'following_retries', details), since: trouble.since }];
+  };
+  const { attempt, poll } = status ?? {};
+  if (attempt?.request !== request) return ofTrouble(poll);
+  const { message: problem = '', retry, since, state } = attempt;
+  const details = { stack, commit: shortCommit(attempt.commit), problem };
+  const code = state === 'needs_grant' ? 'commit_needs_grant' : state === 'failed' || state === 'restoring' ? 'commit_failed' : undefined;
+  return [...(code ? [{ ...explain(code, details), since }] : []), ...ofTrouble(poll), ...ofTrouble(retry)];
+}
+
+/** Describes the commit of the latest deployment of a stack, also if a rollback or a change of variables has deployed it again. */
+export function describeDeployed({ deployments = [] }: Stack): string {
+  const [latest] = deployments;
+  if (!latest) return 'no commit is deployed yet';
+  let base: Deployment | undefined = latest;
+  for (const one of deployments) {
+    const { to, type } = one.origin;
+    if (one === base && (type === 'rollback' || type === 'variables' || type === 'pull'))
+      base = deployments.find(({ number }) => number === (to ?? one.number - 1));
+  }
+  const { commit, subject = '', type } = base?.origin ?? latest.origin;
+  return `deployment ${latest.number} has ${type === 'commit' ? `commit ${shortCommit(commit ?? '')}: ${subject}` : `no known commit (${type})`}`;
+}
+
+/** A user's request. Without `commit`, the latest commit counts. */
+export interface CommitRequest {
+  request: string;
+  commit?: string | undefined;
+}
+
+/** Returns the progress of a request, for a wait. */
+export function commitProgress(followed: Followed | undefined, { commit, request }: CommitRequest): Progress {
+  const { record, revision, status } = followed ?? {};
+  const git = record?.source?.git;
+  if (git?.request !== request) return { state: 'failed', text: 'a later command has changed or deleted its source' };
+  if (git.paused) return { state: 'failed', text: `${git.paused.by} has paused it` };
+  const attempt = status?.attempt?.request === request ? status.attempt : undefined;
+  const poll = status?.poll?.request === request ? status.poll : undefined;
+  if (!attempt)
+    return { state: poll?.is_lasting ? 'failed' : 'waiting', text: poll ? `retrying: ${poll.message}` : 'waiting for a controller' };
+  const { message, retry, state } = attempt;
+  const name = `commit ${shortCommit(attempt.commit)}`;
+  if ((commit ?? attempt.commit) !== attempt.commit) return { state: 'failed', text: `replaced by the later ${name}` };
+  if (state === 'deployed') return { state: 'done', text: `${name} is deployed` };
+  if (state === 'failed') return { state: 'failed', text: `${name} has failed: ${message}` };
+  if (state === 'needs_grant' && attempt.stack_revision !== revision) return { state: 'waiting', text: 'waiting for a controller' };
+  if (state === 'needs_grant') return { state: 'failed', text: `${name} waits for an operator: ${message}` };
+  return { state: retry?.is_lasting ? 'failed' : 'waiting', text: `${name}: ${state}${retry ? `; retrying: ${retry.message}` : ''}` };
+}

@@ -1,5 +1,5 @@
 // Measures how many templates of a catalogue `app install --dry-run --allow-host-access` accepts, on a simulated cluster. Starts nothing,
-// and asks no registry. A required variable gets a value, as from a user.
+// and its registry has every image. A required variable gets a value, as from a user.
 import { execFileSync } from 'node:child_process';
 import { asPhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -10,6 +10,7 @@ import { MemoryAgents } from '#ops/testing/agents.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
+import { memorySecrets } from '#ops/testing/secrets.ts';
 
 const [repository, ...names] = process.argv.slice(2);
 if (repository === undefined) {
@@ -22,7 +23,9 @@ const texts = paths.filter((path) => /\.(json|toml|yml)$/.test(path)).map((path)
 
 const [git, url] = [new MemoryGit(), 'https://git.example.org/templates'];
 git.push(url, Object.fromEntries(texts));
-const context = { ...opContext(), directories: noDirectories, openAgents: new MemoryAgents({ n1: { git } }).openAgents };
+const cluster = opContext();
+const openSecrets = memorySecrets(cluster, (image) => ({ digest: `${image}@sha256:${'0'.repeat(64)}` }));
+const context = { ...cluster, openSecrets, directories: noDirectories, openAgents: new MemoryAgents({ n1: { git } }).openAgents };
 await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' });
 await putBuilder(context, 'n1');
 await addCatalog(context, { url });

@@ -35,7 +35,7 @@ async function must(person: Person, ...args: string[]): Promise<string> {
 const open = (host: string): Promise<string> => cluster.first.must(`curl -fsS --resolve ${host}:80:${cluster.first.ip} http://${host}/`);
 
 test('an operator adds a catalogue, and a deployer installs its app with a route for each port', async () => {
-  assert.equal((await deployer.ctl(['catalog', 'add', git.httpsUrl('public')])).code, 1);
+  assert.match((await deployer.ctl(['catalog', 'add', git.httpsUrl('public')])).stderr, /needs the role operator/);
   assert.match(await must(cluster.admin, 'catalog', 'add', git.httpsUrl('public')), /2 apps .*Harbour Licence/);
   assert.match(await must(deployer, 'app', 'search', 'wiki'), /^notes +public /m);
   assert.match(await must(deployer, 'app', 'install', 'notes', '--host', 'notes.example', wait), /^notes is at http:\/\/notes\.example$/m);

@@ -13,6 +13,7 @@ const ofName = operationSchemas.properties as Record<string, { properties: Recor
 export function assertSchema(name: string, part: 'input' | 'progress' | 'result', value: unknown): void {
   assert.ok(ofName[name]?.properties[part], `${name} has no schema of its ${part}: run \`make generate\``);
   const text = JSON.stringify(value ?? null);
-  const isValid = ajv.validate(`${operationSchemas.$id}#/properties/${name}/properties/${part}`, JSON.parse(text));
-  assert.ok(isValid, `${name}: ${ajv.errorsText(ajv.errors, { dataVar: part })}: ${text.slice(0, 500)}`);
+  // Not by a pointer to the part: Ajv then finds no other file from a part that is only a reference to a record.
+  const isValid = ajv.validate(`${operationSchemas.$id}#/properties/${name}`, { [part]: JSON.parse(text) });
+  assert.ok(isValid, `${name}: ${ajv.errorsText(ajv.errors, { dataVar: '' })}: ${text.slice(0, 500)}`);
 }

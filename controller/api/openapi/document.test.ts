@@ -32,7 +32,7 @@ test('the document has exactly the routes for people, each with an id of its own
   );
   assert.equal(new Set(routes.map(({ operationId }) => operationId)).size, routes.length);
   // One route for each method passes all requests on to agents.
-  const described = new Set(routes.map(({ line }) => line.replace(/\{node\}.*/, ':node/*').replace('{id}', ':id')));
+  const described = new Set(routes.map(({ line }) => line.replace(/\{node\}.*/, ':node/*').replace(/\{(\w+)\}/, ':$1')));
   const served = api.apis[0]?.routes.filter((line) => line.includes(' /v1/')) ?? [];
   assert.deepEqual(described, new Set(served));
 });

@@ -68,7 +68,9 @@ perl -MIO::Socket::UNIX -e '$SIG{PIPE} = "IGNORE"; $api = IO::Socket::UNIX->new(
 
 /** Returns the settings of the daemon. It finds registries as the machine's own does. */
 function daemonOf({ RegistryConfig: registries }: BuilderInfo): object {
-  const insecure = Object.entries(registries?.IndexConfigs ?? {}).flatMap(([name, { Secure: isSecure }]) => (isSecure ? [] : name));
+  const named = Object.entries(registries?.IndexConfigs ?? {});
+  // Old versions of BuildKit ignore a name without a scheme.
+  const insecure = named.flatMap(([name, { Secure: isSecure }]) => (isSecure ? [] : `http://${name}`));
   return {
     'data-root': '/cache',
     // The steps use the network of the container, which the daemon can't change.

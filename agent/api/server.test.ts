@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Socket } from 'node:net';
+import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { PushedImages } from '#agent/images/pushed-images.ts';
@@ -21,7 +22,9 @@ import { timestamp } from '#model/core/time.ts';
 import { type AgentServer, openChannel, readItems, readUsage, readLines, readVolumes } from '#api/agent-client.ts';
 import { type LogItem, usagePath, dataPath, projectPath, traefikPath, volumePath, volumesPath } from '#api/agent-protocol.ts';
 import { sendArchive } from '#api/archive-client.ts';
-import { pushPath } from '#api/image-protocol.ts';
+import { buildsPath } from '#api/build-protocol.ts';
+import { askGit } from '#api/git-protocol.ts';
+import { imagePath, pushPath } from '#api/image-protocol.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { registerClient } from '#api/clients/register.ts';
@@ -133,6 +136,10 @@ before(async () => {
     ...options,
     ...noFunctions,
     images,
+    saved: {
+      open: async (id, _signal, use) =>
+        use({ id, sizes: [2, 5], read: () => Readable.from(['{}', 'layer'].map((one) => Buffer.from(one))) }),
+    },
     logs,
     volumes,
     usage: { ...noFunctions.usage, load: () => Promise.resolve(load) },
@@ -354,4 +361,24 @@ test('an image needs a policy without registries and signatures, a record in the
   assert.deepEqual(pushes.loaded, []);
   await push(client);
   assert.deepEqual([images.ids(), pushes.audited], [[digestOf(config)], ['anna: app', 'anna: app']]);
+});
+
+test('a built image is kept and sent only for its stack, and a node that is no builder builds nothing', async (t) => {
+  const [id, own] = [`sha256:${'1'.repeat(64)}`, await listed()];
+  t.mock.method(images, 'keep', async (asked: string, stack?: string) => asked === id && stack === 'shop');
+  const keep = (stack?: string) => first(own, 1, imagePath({ id, stack }));
+  const ask = async (stack: string, question: object): Promise<string[]> => {
+    const messages: string[] = [];
+    for await (const one of askGit(await openChannel({ server, own, path: buildsPath(stack), signal }), question))
+      messages.push(String(one));
+    return messages;
+  };
+  await keep('shop');
+  assert.deepEqual(await ask('shop', { type: 'image', id }), ['2,5', '{}', 'layer']);
+  for (const other of [() => keep(), () => keep('blog'), () => ask('blog', { type: 'image', id })])
+    await assert.rejects(other, { code: 'not_found' });
+  await assert.rejects(ask('shop', { type: 'log', commit: '../other' }), { code: 'invalid_argument' });
+  t.mock.method(noFunctions.repositories, 'admit', () => Promise.reject(new PhotonError('policy_refused', 'it lacks the role')));
+  const build = { type: 'build', remote: { url: 'https://git.example/a' }, commit: '1'.repeat(40), builds: [], variables: {} };
+  await assert.rejects(ask('shop', build), { code: 'policy_refused' });
 });

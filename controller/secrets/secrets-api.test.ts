@@ -208,6 +208,19 @@ test("a node gets a login only for the image of an instance that is assigned to 
   await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'service', 'app') }]);
 });
 
+test('only a builder gets the logins of a stack without an instance, and only if the stack follows a repository', async () => {
+  await as('operator', (secrets) => secrets.put(loginOf('localhost', 'site', 'of site')));
+  const git = { url: 'https://git.example/site', ref: 'main', request: '1' };
+  await put(keyOf(clusterId, 'node', 'node-1'), { node_id: 'node-1', ip: '10.0.0.1', roles: ['builder'] });
+  await put(keyOf(clusterId, 'node', 'node-2'), { node_id: 'node-2', ip: '10.0.0.2' });
+  const ask = (nodeId: string) => fetchAs(nodeId, { stack: 'site', registry: 'localhost' }, paths.login);
+  await put(keyOf(clusterId, 'stack', 'site'), { stack: 'site' });
+  assert.equal((await ask('node-1')).status, 403);
+  await put(keyOf(clusterId, 'stack', 'site'), { stack: 'site', source: { git } });
+  assert.deepEqual((await ask('node-1')).fields, { stack: 'site', login: { username: 'ops', password: 'of site' } });
+  assert.equal((await ask('node-2')).status, 403);
+});
+
 test('a node gets only the secrets and the internal certificates that its table names', async () => {
   const id = { scope: 'shop', name: 'cert' };
   const [old, current] = await as('deployer', async (secrets) => [

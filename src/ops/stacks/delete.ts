@@ -103,7 +103,7 @@ async function* deleteRecord(context: SecretsContext, stack: string, secrets: re
 
 /** Checks whether a builder may have built for the stack. */
 function isOfGit(record: Stack | undefined): boolean {
-  return 'git' in (record?.source ?? {}) || (record?.deployments ?? []).some(({ origin }) => origin.type === 'commit');
+  return record?.source?.git !== undefined || (record?.deployments ?? []).some(({ origin }) => origin.type === 'commit');
 }
 
 /** Lists the data of other services in the same volumes or directories of a node. */

@@ -17,7 +17,7 @@ export function loginRefusal(
 
 /** Checks whether a node gets the logins of a stack for any registry: a Dockerfile may name each of them. */
 export function mayBuildFor(node: Node | undefined, stack: Stack | undefined): boolean {
-  return node?.roles?.includes(builderRole) === true && 'git' in (stack?.source ?? {});
+  return node?.roles?.includes(builderRole) === true && stack?.source?.git !== undefined;
 }
 
 /** A node, as the store has it now. */

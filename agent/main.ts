@@ -278,7 +278,8 @@ async function openBuilds(config: AgentConfig, parts: ApiParts, pushed: PushedIm
     directory: paths.builds,
     arch: (await readPlatform()).arch,
     limits: stackBuildLimits(config.builds, facts),
-    builder: drivers.find(({ builder }) => builder)?.builder,
+    // Only root can give the files of a build to its users.
+    builder: process.getuid?.() === 0 ? drivers.find(({ builder }) => builder)?.builder : undefined,
     queue,
     pushed,
     withCommit: (...given) => repositories.withCommit(...given),

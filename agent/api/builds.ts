@@ -27,7 +27,7 @@ export function answerBuilds({ builds, images, policy, repositories, saved }: Bu
     if (refusal !== undefined) throw new PhotonError('policy_refused', refusal);
     if (asked.type === 'build') {
       await repositories.admit();
-      await send([Buffer.from(JSON.stringify(await builds.build(stack, asked)))]);
+      await send([Buffer.from(JSON.stringify(await builds.build(stack, asked, signal)))]);
     } else if (asked.type === 'log') {
       for await (const lines of builds.lines(stack, asked, signal)) await send([Buffer.from(lines.map((line) => `${line}\n`).join(''))]);
     } else {

@@ -47,6 +47,8 @@ export const builderUid = 0x7000_0000;
 export interface BuilderTask {
   stack: string;
   build: CheckedBuild;
+  /** The first image of its commit. The images of earlier commits are removed before it, or one could pose as a base image. */
+  isFirst: boolean;
   dockerfile: Buffer;
   /** The one beside the Dockerfile, with its name. */
   dockerignore: Buffer | undefined;
@@ -64,7 +66,7 @@ export interface BuilderTask {
 export interface ImageBuilder {
   /**
    * Unpacks the result, as `docker save` writes it, to `image` in the task's `work`. Throws `process_failed` with the last line if the
-   * build fails, `unsupported` if the machine lacks a program, and engine_*.
+   * build fails, `image_missing` if a registry is down, `unsupported` if the machine lacks a program, and engine_*.
    */
   build(task: BuilderTask, print: (line: string) => void, signal: AbortSignal): Promise<void>;
 }

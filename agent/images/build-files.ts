@@ -95,7 +95,7 @@ export class BuildFiles {
 
   /**
    * Calls `build` with the stack's cache, an empty directory, and a signal that also fires at the limit of the disk. Then it throws
-   * `process_failed`. Calls `take` with the result. Throws `disk_full` if there is no room to begin.
+   * `process_failed`. Calls `take` with the result. Throws `disk_full` if other programs leave it no room.
    */
   async use<R>(
     stack: string,
@@ -108,14 +108,19 @@ export class BuildFiles {
     await this.#makeRoom();
     for (const path of Object.values(places)) await mkdir(path, { recursive: true }).then(() => chown(path, builderUid, builderUid));
     const full = new AbortController();
-    const watch = await this.#watch(stack, Object.values(places), (problem) => full.abort(new PhotonError('process_failed', problem)));
+    const keptBytes = this.#sizes.get(stack) ?? (await measure([places.cache]));
+    const watch = await this.#watch(keptBytes, Object.values(places), (problem) => full.abort(new PhotonError('process_failed', problem)));
     try {
       await build(places, AbortSignal.any([stop, full.signal])).finally(() => watch.cancel());
       return await take(await readBuiltImage(places.work));
     } catch (thrown) {
       // A damaged cache may be why the daemon did not start.
       if (full.signal.aborted || (thrown as PhotonError).code === 'engine_failed') await remove(places.cache);
-      throw full.signal.aborted ? full.signal.reason : thrown;
+      if (!full.signal.aborted) throw thrown;
+      // The commit is at fault only if the disk has room without what this build has added.
+      await remove(places.work);
+      await this.#checkRoom(keptBytes);
+      throw full.signal.reason;
     } finally {
       await remove(places.work);
       this.#sizes.delete(stack);
@@ -136,13 +141,19 @@ export class BuildFiles {
   /** Removes all caches if the disk is almost full. */
   async #makeRoom(): Promise<void> {
     if (diskShortage(await this.#free(), 'begins') !== undefined) await this.#shrink(0);
-    const shortage = diskShortage(await this.#free(), 'begins');
+    await this.#checkRoom(0);
+  }
+
+  /** Throws `disk_full` if no build could begin with this much less space. */
+  async #checkRoom(lessBytes: number): Promise<void> {
+    const { bytes, inodes } = await this.#free();
+    const shortage = diskShortage({ bytes: bytes - lessBytes, inodes }, 'begins');
     if (shortage !== undefined) throw new PhotonError('disk_full', shortage, { next: `Free space on the disk of ${this.#root}` });
   }
 
   /** Watches the disk of a running build. Measuring its files is slow, so that waits until the whole disk has lost enough space. */
-  async #watch(stack: string, paths: readonly string[], onFull: (problem: string) => void): Promise<Timer> {
-    const mostBytes = (this.#sizes.get(stack) ?? (await measure(paths))) + this.#limitBytes;
+  async #watch(keptBytes: number, paths: readonly string[], onFull: (problem: string) => void): Promise<Timer> {
+    const mostBytes = keptBytes + this.#limitBytes;
     let measureBelow = (await this.#free()).bytes - this.#limitBytes;
     const check = async (freeBytes: number): Promise<void> => {
       const left = mostBytes - (await measure(paths));

@@ -142,14 +142,20 @@ test('a pushed image that the state file lacks is kept like a new one, and anoth
     const part = pushed.part({ cleaner, onChange: () => undefined });
     await part.start?.();
     await part.follow?.(undefined as never);
-    const offered = async (): Promise<string | undefined> => {
-      await clock.advance(searchMs);
+    const offered = async (afterMs = searchMs): Promise<string | undefined> => {
+      await clock.advance(afterMs);
       cleaner.view(true);
       await clock.advance(1);
       return cleaner.view(true).unusedImage?.id;
     };
     assert.equal(await offered(), undefined);
     clock.jumpWall(8 * dayMs);
+    assert.equal(await offered(), id);
+    // After the removal of a pushed image the next search comes early, but not if that removal fails again.
+    for (const expected of [id, undefined]) {
+      cleaner.take();
+      assert.equal(await offered(15_000), expected);
+    }
     assert.equal(await offered(), id);
     await pushed.keep(id);
     assert.equal(cleaner.view(true).unusedImage, undefined);

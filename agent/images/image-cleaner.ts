@@ -21,8 +21,10 @@ export interface ImageCleanerOptions {
   onFound: () => void;
 }
 
-/** At most one image is removed in this time. */
+/** A search removes at most one image. */
 const everyMs = 5 * 60_000;
+/** After the removal of a pushed image: builds can add many in an hour. */
+const soonMs = 15_000;
 /** An older answer of the engine and the controller may be wrong by now. */
 const freshMs = 30_000;
 
@@ -34,7 +36,8 @@ export class ImageCleaner implements Part {
   readonly #arriving: string[] = [];
   #savedText = '';
   #saving = Promise.resolve();
-  #searchedAtMs: number | undefined;
+  #searchAtMs = Number.NEGATIVE_INFINITY;
+  #takenId: string | undefined;
   #found: { image: UnusedImage; atMs: number } | undefined;
   /** With the images. */
   #disk: DiskSpace | undefined;
@@ -91,8 +94,8 @@ export class ImageCleaner implements Part {
   /** Starts a search if one is due, and returns what the last one has found. Call in each pass. */
   view(isTrusted: boolean): Pick<NodeSnapshot, 'unusedImage' | 'engineDisk'> {
     const nowMs = this.#options.interfaces.clock.monotonic();
-    if (isTrusted && (this.#searchedAtMs === undefined || nowMs - this.#searchedAtMs >= everyMs)) {
-      this.#searchedAtMs = nowMs;
+    if (isTrusted && nowMs >= this.#searchAtMs) {
+      this.#searchAtMs = nowMs + everyMs;
       void this.#search();
     }
     const found = this.#found && nowMs - this.#found.atMs < freshMs ? this.#found.image : undefined;
@@ -105,6 +108,10 @@ export class ImageCleaner implements Part {
 
   /** Forgets the found image. Call before a removal: if it fails, the next search decides again. */
   take(): void {
+    const { id, isPushed } = this.#found?.image ?? {};
+    // The same image again: its removal has failed.
+    if (isPushed && id !== this.#takenId) this.#searchAtMs = this.#options.interfaces.clock.monotonic() + soonMs;
+    this.#takenId = id;
     this.#found = undefined;
   }
 

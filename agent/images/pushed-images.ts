@@ -96,7 +96,10 @@ export class PushedImages {
     const { disk, log, report, store } = this.#options;
     const { id, name, sizes, stack } = request;
     if (!store) throw new PhotonError('policy_refused', 'this node runs no containers');
-    const facts = { sizes, present: (await this.#list()).length, disk: await disk() };
+    const [present, space] = [await this.#list(), await disk()];
+    const owners = [...present.map((one) => this.#follower?.cleaner.ownerOf(one)), ...[...this.#arriving].map((one) => one.stack)];
+    const ofStack = owners.filter((owner) => owner !== undefined && owner === stack).length;
+    const facts = { sizes, present: present.length, ofStack, disk: space };
     const problem = pushProblem({ ...facts, arriving: [...this.#arriving].map((one) => sumOf(one.sizes)) });
     if (problem) throw problem;
     this.#arriving.add(request);

@@ -16,7 +16,7 @@ import { pushPrivate, registryLogin, startPasswordRegistry } from '#e2e/harness/
 import { sha256Hex } from '#model/core/digest.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import { buildNameOf } from '#plan/images/build-container.ts';
-import { buildsService } from '#plan/network/firewall/build-network.ts';
+import { buildsService } from '#plan/network/addresses/service-addresses.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -175,7 +175,14 @@ test("a base image comes from its registry with the stack's login, and neither f
   await build('shop', request);
   assert.deepEqual([...asked], ['docker.io', registry]);
   await assert.rejects(builds.build('blog', request), { code: 'process_failed', message: /401|auth/i });
-  await assert.rejects(builds.build('blog', commitOf({ Dockerfile: `FROM ${benchImage}\n` })), { code: 'process_failed' });
+  await assert.rejects(builds.build('blog', commitOf({ Dockerfile: `FROM ${benchImage}\n` })), /could not build app/);
+  await assert.rejects(builds.build('blog', commitOf({ Dockerfile: `FROM ${gateway}:1/down\n` })), { code: 'image_missing' });
+});
+
+test('an image of an earlier commit does not pose as a base image', async () => {
+  const base = `${registry}/team/base:1`;
+  await builds.build('shop', commitOf({ Dockerfile: `${shell}RUN touch /backdoor\n` }, [], { builds: [imageOf(base, [])] }));
+  await build('shop', commitOf({ Dockerfile: `FROM ${base}\nRUN ["/busybox", "test", "!", "-e", "/backdoor"]\n` }));
 });
 
 test('arguments, secrets, ignored files and an image of the same commit work, and the log hides variables', async () => {
@@ -213,7 +220,7 @@ test('a running build has its limits and no user of the machine; a newer commit 
 
   // What other programs write does not count.
   writeFileSync(join(scratch.dir, 'of-an-app'), Buffer.alloc(limits.diskBytes + 1024 ** 2));
-  const [{ Id: container = '' } = {}] = await docker.listContainers();
+  const container = (await docker.listContainers())[0]?.Id ?? assert.fail();
   const read = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '');
   const pids = readdirSync('/proc').filter((pid) => /^\d+$/.test(pid) && read(`/proc/${pid}/cgroup`).includes(container));
   const uids = pids.flatMap((pid) => /^Uid:\s+(\d+)/m.exec(read(`/proc/${pid}/status`))?.[1] ?? []);

@@ -1,6 +1,6 @@
 // Builds the images of a stack's commit. Each becomes a pushed image of this node that is private to the stack.
-// Guarantees: a build continues without its caller. The same request joins it, or gets its result while the node has the images. Another
-// request of the stack cancels it. Its log has a size limit, and neither a long variable of the request nor a control character.
+// Guarantees: a build continues for five minutes without a caller. The same request joins it, or gets its result while the node has the
+// images. Another request of the stack cancels it. Its log has a size limit, and neither a long variable nor a control character.
 import { createWriteStream } from 'node:fs';
 import { chown } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
@@ -15,7 +15,7 @@ import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
 import { checkBuild, type CheckedBuild, registryWordsOf, type StackBuildLimits } from '#plan/images/stack-builds.ts';
 import { lacksArchitecture } from '#plan/placement/constraints.ts';
 import { isRegistryHost } from '#plan/secrets/registry-logins.ts';
-import type { Clock, ClusterLogin, Log } from '#platform/ports.ts';
+import type { Clock, ClusterLogin, Log, Timer } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
 import type { RegistryLogin } from '#registry/login-for-image.ts';
 import { dockerConfigDirectory, findLogin } from '#registry/logins.ts';
@@ -51,6 +51,10 @@ type BuildTools = Pick<OrderTools, 'buildNetwork' | 'holdBuildNetwork'>;
 
 const mostRegistries = 32;
 const pollMs = 200;
+/** Long enough for another controller to take the lead. */
+const abandonedMs = 300_000;
+/** In characters: the answer for all images of a commit has a limit. */
+const longestVolumes = 16_000;
 const longestLine = 2000;
 /** In characters. */
 const largestLog = 2 * 1024 ** 2;
@@ -70,6 +74,9 @@ class Job {
   /** The number of lines that were dropped from the beginning. */
   dropped = 0;
   isOver = false;
+  callers = 0;
+  /** Runs while it has no caller. */
+  abandoned: Timer | undefined;
   readonly stack: string;
   readonly key: string;
   readonly request: BuildRequest;
@@ -121,19 +128,36 @@ export class StackBuilds {
     this.#tools = tools;
   }
 
-  /** Throws `process_failed` or `invalid_argument` if the commit can't be built. Any other error is one of this node. */
-  build(stack: string, request: BuildRequest): Promise<BuiltImages> {
-    const job = new Job(stack, request);
+  /**
+   * Builds the images of a commit. `left` fires if the caller no longer waits. Throws `process_failed`, `invalid_argument` or `too_large`
+   * if the commit can't be built. Any other error is one of this node.
+   */
+  build(stack: string, request: BuildRequest, left?: AbortSignal): Promise<BuiltImages> {
+    const { ended, job } = this.#join(new Job(stack, request));
+    job.callers++;
+    job.abandoned?.cancel();
+    const leave = (): void => {
+      if (--job.callers === 0 && !job.isOver) job.abandoned = this.#options.clock.after(abandonedMs, () => job.stop.abort());
+    };
+    if (left?.aborted) leave();
+    else left?.addEventListener('abort', leave);
+    return ended;
+  }
+
+  /** Returns the running job with the same request, or else starts this one. */
+  #join(job: Job): { job: Job; ended: Promise<BuiltImages> } {
+    const { stack } = job;
     const before = this.#running.get(stack);
-    if (before?.job.key === job.key && !before.job.stop.signal.aborted) return before.ended;
+    if (before?.job.key === job.key && !before.job.stop.signal.aborted) return before;
     const ended = this.#cancel(stack)
       .then(() => this.#run(job))
       .finally(() => {
         job.isOver = true;
+        job.abandoned?.cancel();
         if (this.#running.get(stack)?.job === job) this.#running.delete(stack);
       });
     this.#running.set(stack, { job, ended });
-    return ended;
+    return { job, ended };
   }
 
   /** Yields the lines of the newest build whose commit begins with `commit`; with `follow`, until it ends. Throws `not_found`. */
@@ -194,17 +218,19 @@ export class StackBuilds {
   }
 
   async #buildAll(job: Job): Promise<BuiltImages> {
-    const { builder, queue, withCommit } = this.#options;
+    const { builder, limits, queue, withCommit } = this.#options;
     const { request, stack, stop } = job;
     const builds = request.builds.map((one) => ({ build: checkBuild(one), inline: one.dockerfile }));
     const tools = this.#tools;
     if (!builder)
-      throw new PhotonError('unsupported', 'could not build: this builder has no Docker', { next: 'Give the role to a node with Docker' });
+      throw new PhotonError('unsupported', 'could not build: a builder needs Docker, and an agent that runs as root', {
+        next: 'Move the role builder to such a node',
+      });
     if (!tools) throw new PhotonError('conflict', 'could not build: the agent is starting');
     const built: BuiltImages = {};
     const release = tools.holdBuildNetwork();
     try {
-      for (const { build, inline } of builds) {
+      for (const [at, { build, inline }] of builds.entries()) {
         const { image } = build;
         job.print(`building ${image} from commit ${request.commit}`);
         for (const flag of new Set(build.ignored)) job.print(`ignoring ${flag}: the builder has its own cache`);
@@ -216,7 +242,7 @@ export class StackBuilds {
               const inputs = await withCommit({ ...request, stack }, ended, (files) =>
                 this.#collect(job, build, inline, files, places.work, ended),
               );
-              await builder.build({ ...inputs, ...places, stack, build, network, limits: this.#options.limits }, job.print, ended);
+              await builder.build({ ...inputs, ...places, stack, build, isFirst: at === 0, network, limits }, job.print, ended);
             },
             (result) => this.#load(stack, image, result),
           );
@@ -266,17 +292,20 @@ export class StackBuilds {
   }
 
   /** Gives the engine a built image, with the checks of a push. */
-  async #load(stack: string, name: string, { config, id, read, sizes }: BuiltImage): Promise<BuiltImages[string]> {
+  async #load(stack: string, name: string, image: BuiltImage): Promise<BuiltImages[string]> {
+    const { config, id, sizes } = image;
     const { arch, pushed } = this.#options;
     const other = String(parseJsonObject(config)?.['architecture']);
     if (lacksArchitecture({ ...(arch && { arch }) }, [other]))
       throw new PhotonError('invalid_argument', `the image is for ${other.slice(0, 20)}, and the builder is ${arch}`);
     const tooLarge = pushProblem({ sizes, arriving: [], present: 0, disk: undefined });
     if (tooLarge) throw new PhotonError('too_large', tooLarge.message);
+    const volumes = volumesIn(config);
+    if (JSON.stringify(volumes).length > longestVolumes) throw new PhotonError('too_large', 'the image declares too many volumes');
     if (!(await pushed.keep(id, stack)))
       await pushed.receive(`stack ${stack}`, { id, name, sizes, stack }, (load) =>
-        load(read()[Symbol.asyncIterator]() as AsyncIterator<Buffer>),
+        load(image.read()[Symbol.asyncIterator]() as AsyncIterator<Buffer>),
       );
-    return { id, volumes: volumesIn(config) };
+    return { id, volumes };
   }
 }

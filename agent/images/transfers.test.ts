@@ -116,3 +116,12 @@ test('a built image is private to its stack on each node, until a person sends i
   await user.pushed.receive('anna', { id, name: id, sizes: [config.length, layer.length] }, (load) => load(user.read()));
   assert.deepEqual([await user.pushed.keep(id), access(user)], [true, [true, true, true]]);
 });
+
+test('the images of one stack take at most half of the places of a node', async (t) => {
+  const { pushed, read } = await setUp(t)('builder');
+  for (let at = 0; at < 128; at++) await pushed.adopt(digestOf(Buffer.from([at])), 'name', 'shop');
+  const receive = (stack: string) =>
+    pushed.receive('anna', { id, name: id, sizes: [config.length, layer.length], stack }, (load) => load(read()));
+  await assert.rejects(receive('shop'), { code: 'conflict', message: /128 built images of the stack/ });
+  await receive('blog');
+});

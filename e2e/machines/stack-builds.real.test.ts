@@ -41,7 +41,7 @@ RUN ["/bin/busybox", "--install", "-s", "/bin"]
 RUN mkdir /www; { ${step}; } >/www/page
 CMD trap exit TERM; httpd -f -p 8080 -h /www & wait
 `;
-  const compose = `services: { web: { build: ., expose: [8080], deploy: { placement: { constraints: [node.id == ${node.name}] } } } }`;
+  const compose = `services: { web: { build: ., ports: ['8081:8080'], deploy: { placement: { constraints: [node.id == ${node.name}] } } } }`;
   await git.push('public-shop', { Dockerfile, 'compose.yaml': compose, busybox: { executable: readFileSync('/bin/busybox') } });
   return ctl('stack', 'deploy', 'shop', '--from', git.httpsUrl('public-shop'));
 }
@@ -61,15 +61,19 @@ test('a second node has the image before the deployment, even if only the builde
   assert.deepEqual(pulled.find(({ id }) => id === image)?.stacks, ['shop']);
 });
 
-test('a step of a build reaches other machines, but neither metadata, nor a service, nor the port of an app on its node', async () => {
+test('a step of a build reaches other machines and published ports, but neither metadata, nor a service, nor another port of its node', async () => {
   await serveMetadata(builder, ['169.254.169.254']);
   const inspect = (template: string) => builder.must(`docker inspect -f '${template}' ${web}`).then((text) => text.trim());
   const address = await inspect('{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}');
-  const [, port = assert.fail()] = /:(\d+)$/m.exec(await builder.must(`docker port ${web}`)) ?? [];
-  const targets = [`${one.ip} 22`, '169.254.169.254 80', `${address} 8080`, `127.0.0.1 ${port}`, `${builder.ip} ${port}`];
+  const [, port = assert.fail()] = /:(?!8081$)(\d+)$/m.exec(await builder.must(`docker port ${web}`)) ?? [];
+  const apiPort = (await readRecord<Node>(cluster, `nodes/${builder.name}`))?.api_port ?? assert.fail();
+  // Other machines reach these.
+  for (const open of [22, apiPort]) await one.must(`bash -c ': </dev/tcp/${builder.ip}/${open}'`);
+  const ofNode = [`127.0.0.1 ${port}`, ...[port, 22, apiPort].map((closed) => `${builder.ip} ${closed}`)];
+  const targets = [`${one.ip} 22`, `${builder.ip} 8081`, '169.254.169.254 80', `${address} 8080`, ...ofNode];
   const step = `for target in ${targets.map((text) => `'${text}'`).join(' ')}; do nc -w 3 $target -e true && echo open || echo closed; done`;
   await deploy(step, one);
-  assert.equal(await pageOn(one), 'open\nclosed\nclosed\nclosed\nclosed\n');
+  assert.equal(await pageOn(one), `open\nopen\n${'closed\n'.repeat(6)}`);
   await builder.waitFor('the bridge to go', async () => (await builder.must('docker network ls -q --filter name=_builds')) === '');
 });
 

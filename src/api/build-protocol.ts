@@ -2,7 +2,7 @@
 //   GET /v1/builds/{stack} → a websocket as in git-protocol.ts. The client sends one BuildQuestion.
 import type { ImageBuild } from '#compose/build.ts';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
-import { isObject, parseJsonObject } from '#model/core/json.ts';
+import { isObject, ownField, parseJsonObject } from '#model/core/json.ts';
 import { type GitRemote, isCommitId } from '#model/stacks/git.ts';
 import { isImageId } from '#plan/images/reference.ts';
 import { isGitRemote } from './git-protocol.ts';
@@ -31,7 +31,7 @@ export type BuildQuestion =
   | { type: 'forget' };
 
 /** A builder may choose them, besides the codes of git. */
-export const buildCodes: readonly ErrorCode[] = ['process_failed', 'conflict', 'engine_failed', 'engine_unreachable'];
+export const buildCodes: readonly ErrorCode[] = ['process_failed', 'image_missing', 'conflict', 'engine_failed', 'engine_unreachable'];
 
 export const mostBuilds = 32;
 
@@ -62,6 +62,6 @@ export function parseBuildQuestion(text: string): BuildQuestion {
     image: isText(id) && isImageId(id),
     forget: true,
   };
-  if (isText(type) && isValid[type as BuildQuestion['type']] === true) return fields as unknown as BuildQuestion;
+  if (isText(type) && ownField(isValid, type)) return fields as unknown as BuildQuestion;
   throw new PhotonError('invalid_argument', `the request for the builder is invalid, or has more than ${mostBuilds} builds`);
 }

@@ -11,7 +11,7 @@ import { archiveOf } from '#agent/images/archive.ts';
 import { SavedImages } from '#agent/images/saved-images.ts';
 import { dockerClient } from './client.ts';
 import { DockerEngine } from './engine.ts';
-import { buildsService } from '#plan/network/firewall/build-network.ts';
+import { buildsService } from '#plan/network/addresses/service-addresses.ts';
 
 const never = new AbortController().signal;
 const place = { clusterId: 'c', nodeId: 'n' };

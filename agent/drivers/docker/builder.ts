@@ -8,7 +8,7 @@ import type Docker from 'dockerode';
 import { PhotonError } from '#model/core/errors.ts';
 import { type EngineInfo, missingLimits } from '#plan/apps/instances/engine-limits.ts';
 import { buildNameOf } from '#plan/images/build-container.ts';
-import { describeLimits } from '#plan/images/stack-builds.ts';
+import { describeLimits, isRegistryOutage } from '#plan/images/stack-builds.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { builderUid, type BuilderTask, type ImageBuilder } from '#agent/core/driver.ts';
@@ -117,7 +117,7 @@ function buildCommand({ build, secrets, stack }: BuilderTask): string {
 }
 
 function scriptOf(task: BuilderTask, info: BuilderInfo): string {
-  const { build, dockerfile, dockerignore, limits, logins, secrets } = task;
+  const { build, dockerfile, dockerignore, isFirst, limits, logins, secrets } = task;
   const auths = logins.map(({ serveraddress, ...login }) => [
     serveraddress,
     'username' in login ? { auth: Buffer.from(`${login.username}:${login.password}`).toString('base64') } : login,
@@ -150,11 +150,11 @@ until docker version >/dev/null 2>&1; do
   kill -0 $daemon 2>/dev/null && [ $((tries += 1)) -lt 600 ] || { tail -n 5 /run/daemon.log; exit 1; }
   sleep 0.2
 done
+${isFirst ? 'docker image prune --all --force >/dev/null' : ''}
 code=0
 mkdir /work/image
 ${buildCommand(task)} && docker save "$(cat /run/build/id)" | tar --extract --directory=/work/image || code=${exits.failed}
 {
-  docker image prune --force || true
   docker builder prune --all --force --keep-storage=${Math.floor(limits.diskBytes / 2)} || true
   kill $daemon && wait $daemon || true
 } >/dev/null 2>&1
@@ -194,14 +194,14 @@ export class DockerBuilder implements ImageBuilder {
     const spec = this.#specOf(task);
     const { code, errors } = await oneShots.runAs(spec, bodyOf(spec, info), { input, output }, signal);
     if (code === 0) return;
-    if (code === exits.failed) throw new PhotonError('process_failed', last);
+    if (code === exits.failed) throw new PhotonError(isRegistryOutage(last) ? 'image_missing' : 'process_failed', last);
     if (code === exits.killed) throw new PhotonError('process_failed', 'it was killed, as at its limit of memory (builds.memory_mb)');
     if (code === exits.noProgram)
       throw new PhotonError('unsupported', `${nodeId} lacks dockerd, the command docker, or its plugin buildx`, {
         next: 'Install them there; on Debian and Ubuntu the plugin is the package docker-buildx',
       });
     throw new PhotonError('engine_failed', `could not start a rootless Docker on ${nodeId}: ${errors.trim() || last}`, {
-      next: 'A builder needs user namespaces. Allow them there, or give the role builder to another node',
+      next: 'A builder needs user namespaces. Allow them there, or move the role builder to another node',
     });
   }
 

@@ -80,7 +80,8 @@ export async function* pushImage(
   );
 }
 
-function takesPushes(node: Node): boolean {
+/** Checks whether a node runs containers, and has no policy against pushed or built images. */
+export function takesPushes(node: Node): boolean {
   return !lacksDriver(node, driverOfRun({})) && !ruleAgainstPushes(node.policy ?? {});
 }
 
@@ -99,7 +100,7 @@ function noNode({ name }: LocalImage, problem: string): PhotonError {
   });
 }
 
-/** Returns an image of a stack that is read from the first of these nodes that responds. Throws `image_missing` if there is none. */
+/** Returns an image of a stack that is read from any of these nodes that responds. Throws `image_missing` if there is none. */
 function imageOnNodes(context: AgentsContext, holders: readonly Node[], image: { id: string; name: string; stack: string }): LocalImage {
   const { id, name, stack } = image;
   if (holders.length === 0)
@@ -115,11 +116,14 @@ function imageOnNodes(context: AgentsContext, holders: readonly Node[], image: {
     if (!sizes) throw new PhotonError('api_unreachable', `the agent of ${node} sent no valid answer`);
     return { sizes, read: () => ({ [Symbol.asyncIterator]: () => messages }) };
   };
-  const open = (signal = context.signal): Promise<ImageContent> =>
-    holders.reduce<Promise<ImageContent>>(
+  const open = (signal = context.signal): Promise<ImageContent> => {
+    // A node that sends garbage must not be the first one in each retry.
+    const first = Math.floor(context.random.next() * holders.length);
+    return [...holders.slice(first), ...holders.slice(0, first)].reduce<Promise<ImageContent>>(
       (tried, { node_id: node }) => tried.catch(() => openAt(node, signal)),
       Promise.reject(new Error()),
     );
+  };
   return { ...image, arch: holders[0]?.arch, open };
 }
 
@@ -141,6 +145,7 @@ export async function* sendBuiltImages(
   const all = [...nodes.values()].map(({ record }) => record);
   const running = all.filter((node) => liveness.has(node.node_id));
   const transfers: Transfer[] = [];
+  const spares: Transfer[] = [];
   for (const [id, name] of new Map(Object.entries(built).map(([one, its]) => [its, one]))) {
     const users = services.filter(({ run }) => run?.image === id);
     if (!findImage && users.length === 0) continue;
@@ -152,15 +157,18 @@ export async function* sendBuiltImages(
     const homeless = users.find((service) => !able.some((node) => mayRun(node, service)));
     if (homeless) throw noNode(image, `no node${ofArch(image)} may run ${homeless.name} with a pushed image`);
     const chosen = able.filter((node) => users.some((service) => mayRun(node, service)));
-    const having = running.filter((node) => holders.includes(node) || chosen.includes(node));
-    const spare = running.find((node) => !having.includes(node) && able.includes(node) && takesPushes(node));
-    if (!findImage && having.length < 2 && spare) chosen.push(spare);
+    const others = running.filter((node) => able.includes(node) && takesPushes(node) && ![...holders, ...chosen].includes(node));
+    if (holders.length === 1) spares.push(...others.map((node) => ({ image, node, isAlive: true })));
     transfers.push(...chosen.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })));
   }
   const results = yield* transfer(context, transfers);
+  for (const spare of findImage ? [] : spares) {
+    const isCopied = results.some(({ action, image }) => image === spare.image.id && action === 'sent');
+    if (!isCopied) results.push(...(yield* transfer(context, [spare])));
+  }
   const failed = results.filter(({ action }) => action === 'failed');
   for (const { error, image, node_id: node } of failed) {
-    const name = transfers.find((one) => one.image.id === image)?.image.name;
+    const name = [...transfers, ...spares].find((one) => one.image.id === image)?.image.name;
     yield { type: 'warning', message: `could not send ${name} to ${node}: ${error}` };
   }
   for (const service of services) {

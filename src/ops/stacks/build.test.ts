@@ -64,6 +64,19 @@ test('before a deployment a second node has the built image, for its stack only,
   await assert.rejects(log(), { code: 'not_found' });
 });
 
+test('if the copy to a second node fails, the next node gets the image', async (t) => {
+  const { agents, build, deploy, report } = await clusterOf({ builder, full: {}, spare: {}, third: {} });
+  t.mock.method(agents, 'pushImage').mock.mockImplementationOnce(() => Promise.reject(new Error('no room')));
+  const bundle = await build('build: ., deploy: { placement: { constraints: [node.id == builder] } }');
+  await report();
+  const { events } = await deploy(bundle);
+  assert.ok(events.some((event) => event.type === 'warning' && /could not send app to full/.test(event.message)));
+  assert.deepEqual(
+    Object.keys(agents.nodes).filter((id) => agents.nodes[id]?.images?.length),
+    ['builder', 'spare'],
+  );
+});
+
 test('a builder gets only the variables that its builds use, and no build that it would refuse', async (t) => {
   const { agents, build } = await clusterOf({ builder });
   const asked = t.mock.method(agents, 'builds');

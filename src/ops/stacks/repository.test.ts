@@ -35,6 +35,20 @@ test('a stack keeps its builder while that node runs, and an error says how to g
   await assert.rejects(chooseBuilder(context, 'shop'), { code: 'api_unreachable' });
 });
 
+test('a builder that cannot build is chosen only if no other one runs', async () => {
+  const context = opContext();
+  for (const [id, fields] of Object.entries({
+    podman: { container_engine: 'podman' },
+    strict: { policy: { registries: ['docker.io'] } },
+  })) {
+    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', roles: ['builder'], ...fields });
+    await putAlive(context, id);
+  }
+  assert.match(await chooseBuilder(context, 'shop'), /podman|strict/);
+  await putBuilder(context, 'able');
+  for (const stack of 'abcdefgh') assert.equal(await chooseBuilder(context, stack), 'able');
+});
+
 test('a builder gets no variables, and is asked for the volumes of the images that it does not build', async () => {
   const git = new MemoryGit();
   git.imageVolumes = { 'db:1': ['/data'], 'not-asked:1': ['/other'] };

@@ -25,6 +25,7 @@ import {
 } from '#model/stacks/git.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import { takesPushes } from '#ops/images/push.ts';
 import { readEntries, readRecords } from '#ops/store/read.ts';
 import { parse } from '#ops/write/parsers.ts';
 import type { LocalDirectories } from './directories.ts';
@@ -62,8 +63,8 @@ const mostRounds = 20;
 const mostImages = 100;
 
 /**
- * Returns the builder for a stack, or for catalogues: the same one while it lives, so that its caches are used. Throws `unsupported` if
- * the cluster has none, and `api_unreachable` if none is running.
+ * Returns the builder for a stack, or for catalogues: the same one while it lives, so that its caches are used, and one that can build
+ * before one that only fetches. Throws `unsupported` if the cluster has none, and `api_unreachable` if none is running.
  */
 export async function chooseBuilder(context: OpContext, stack = ''): Promise<string> {
   const [nodes, sessions] = await Promise.all([readRecords(context, 'node'), readEntries(context, 'liveness')]);
@@ -76,7 +77,8 @@ export async function chooseBuilder(context: OpContext, stack = ''): Promise<str
         next: `An operator adds ${builderRole} to the roles of a node: ${editCommand('node', nodes[0]?.node_id ?? 'NODE')}`,
       },
     );
-  const rankOf = (id: string): string => sha256Hex(`${stack} ${id}`);
+  const able = nodes.filter((node) => takesPushes(node) && node.container_engine === undefined).map((one) => one.node_id);
+  const rankOf = (id: string): string => `${able.includes(id) ? 0 : 1}${sha256Hex(`${stack} ${id}`)}`;
   const isAlive = (id: string): boolean => sessions.some(({ key }) => key.endsWith(`/${id}`));
   const [chosen] = builders.filter(isAlive).sort((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1));
   if (chosen !== undefined) return chosen;

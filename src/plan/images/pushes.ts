@@ -5,6 +5,8 @@ import type { DiskSpace } from '#plan/core/node/snapshot.ts';
 
 /** As many as the node's record can list. */
 export const mostPushedImages = 256;
+/** Of those, built for one stack. */
+export const mostOfStack = mostPushedImages / 2;
 /** Docker runs no image with more. */
 const mostLayers = 127;
 const largestConfig = 4 * 1024 ** 2;
@@ -19,6 +21,8 @@ export interface PushFacts {
   arriving: readonly number[];
   /** How many pushed images the node has. */
   present: number;
+  /** How many of those, and of the arriving ones, are private to the same stack as this one. */
+  ofStack?: number;
   /** The disk with the images; undefined if it is unknown. */
   disk: DiskSpace | undefined;
 }
@@ -28,7 +32,7 @@ export function sumOf(sizes: readonly number[]): number {
 }
 
 /** Returns why the node refuses an image: `policy_refused` if it always would, `conflict` if it has no room now. */
-export function pushProblem({ arriving, disk, present, sizes }: PushFacts): PhotonError | undefined {
+export function pushProblem({ arriving, disk, ofStack = 0, present, sizes }: PushFacts): PhotonError | undefined {
   const [config = 0, ...layers] = sizes;
   const bytes = sumOf(sizes);
   if (config > largestConfig || layers.length > mostLayers || bytes > largestImage) {
@@ -37,6 +41,8 @@ export function pushProblem({ arriving, disk, present, sizes }: PushFacts): Phot
   }
   if (present + arriving.length >= mostPushedImages)
     return new PhotonError('conflict', `this node has ${mostPushedImages} pushed images. Wait until it has removed unused ones`);
+  if (ofStack >= mostOfStack)
+    return new PhotonError('conflict', `this node has ${mostOfStack} built images of the stack. Wait until it has removed unused ones`);
   return disk && roomProblem(bytes + sumOf(arriving), disk);
 }
 

@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cachesToRemove, checkBuild, describeLimits, diskShortage, registryWordsOf, stackBuildLimits } from './stack-builds.ts';
+import {
+  cachesToRemove,
+  checkBuild,
+  describeLimits,
+  diskShortage,
+  isRegistryOutage,
+  registryWordsOf,
+  stackBuildLimits,
+} from './stack-builds.ts';
 
 const gibibyte = 1024 ** 3;
 const check = (...args: string[]) => checkBuild({ image: 'app', args: ['--tag=app', ...args, '/repository/web'] });
@@ -72,4 +80,12 @@ test('a build leaves space and inodes for apps, and the least recently used cach
   assert.match(diskShortage({ ...free, inodes: 0.01 }, 'runs') ?? '', /inodes/);
   const caches = Object.entries({ old: 4, used: 4, new: 4, huge: 11 }).map(([stack, bytes], usedAtMs) => ({ stack, bytes, usedAtMs }));
   assert.deepEqual(cachesToRemove(caches, 10), ['huge', 'old']);
+});
+
+test('a registry that is down is no fault of the commit, but a missing base image or a failed step is', () => {
+  const ofBase = (cause: string): boolean =>
+    isRegistryOutage(`ERROR: failed to solve: base: failed to resolve source metadata for registry.example:5000/base:503: ${cause}`);
+  const passing = ['429 Too Many Requests', '503 Service Unavailable', 'dial tcp: lookup registry.example: no such host'];
+  assert.deepEqual([...passing, 'not found', '401 Unauthorized'].filter(ofBase), passing);
+  assert.equal(isRegistryOutage('ERROR: failed to solve: process "echo dial tcp" did not complete successfully: exit code: 1'), false);
 });

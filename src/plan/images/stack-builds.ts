@@ -80,6 +80,12 @@ export function registryWordsOf(dockerfile: string, { args, flags }: CheckedBuil
   return [...new Set(['docker.io', ...words.filter((word) => /\.|:\d{3,5}$/.test(word))])];
 }
 
+/** Checks whether the last line of a failed build says that the registry of a base image is unreachable or overloaded. */
+export function isRegistryOutage(line: string): boolean {
+  const cause = /\b(429|50\d) [A-Z]|toomanyrequests|dial tcp|(i\/o|handshake) timeout|connection reset/;
+  return /failed to (resolve source metadata|do request|authorize|copy: httpRead)/.test(line) && cause.test(line);
+}
+
 /** From the agent's configuration. */
 export interface BuildSettings {
   /** Absent: half of the machine's memory. */

@@ -105,3 +105,14 @@ test('a pushed image goes like a pulled one, and sooner if they are many; never 
   const many = Array.from({ length: 128 }, (_, at) => pushed(`other-${at}`));
   assert.deepEqual(removed({ ...facts, stored: [...facts.stored, ...many], pulled: times }), ['old', 'recent']);
 });
+
+test('the images of a stack that builds often go after an hour, before it reaches its limit; those of others stay', () => {
+  const removedOf = (count: number): string[] => {
+    const owners = ['blog', ...Array.from({ length: count }, () => 'shop')];
+    return removed({
+      stored: owners.map((stack, at) => stored(`${stack}-${at}`, { isPushed: true })),
+      pulled: owners.map((stack, at) => ({ ...pulled(`${stack}-${at}`, at < 2 ? 2 : 0), stacks: [stack] })),
+    });
+  };
+  assert.deepEqual([removedOf(64), removedOf(65)], [[], ['shop-1']]);
+});

@@ -6,7 +6,7 @@ import { timestamp } from '#model/core/time.ts';
 import type { Steps } from '#plan/core/node/local-instance.ts';
 import type { DiskSpace, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { fullReference, repositoryOf } from './reference.ts';
-import { mostPushedImages } from './pushes.ts';
+import { mostOfStack, mostPushedImages } from './pushes.ts';
 import type { PulledImage, StoredImage, UnusedImage } from '#plan/core/node/images-view.ts';
 
 /** When a node removes images, from the agent's configuration. */
@@ -56,9 +56,15 @@ export interface ImageFacts {
 export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: ImageFacts): UnusedImage[] {
   const isFull = disk !== undefined && usedPercent(disk) > settings.disk_percent;
   // Frequent builds must not use up the room for pushes.
-  const isCrowded = stored.filter(({ isPushed }) => isPushed).length > mostPushedImages / 2;
-  const keepMs = ({ isPushed }: StoredImage): number =>
-    hourMs * (isFull || (isPushed && isCrowded) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));
+  const pushed = new Set(stored.flatMap(({ id, isPushed }) => (isPushed ? id : [])));
+  const byStack = Map.groupBy(
+    pulled.filter(({ id, stacks }) => stacks && pushed.has(id)),
+    ({ stacks }) => stacks?.[0],
+  );
+  const ofBusyStacks = [...byStack.values()].flatMap((own) => (own.length > mostOfStack / 2 ? own.map(({ id }) => id) : []));
+  const crowded = pushed.size > mostPushedImages / 2 ? pushed : new Set(ofBusyStacks);
+  const keepMs = ({ id }: StoredImage): number =>
+    hourMs * (isFull || crowded.has(id) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));
   const usedAtMs = new Map(stillPulled(pulled, stored, nowMs).map((image) => [image.id, image.usedAtMs]));
   return stored
     .flatMap((image) => {

@@ -44,6 +44,8 @@ export interface BridgeRule {
   isInternal?: boolean;
   /** Whether they reach a cloud's metadata service. */
   hasMetadata?: boolean;
+  /** They reach only these TCP and UDP ports of the machine. Absent: all that it opens to the network. */
+  onlyPorts?: readonly number[];
 }
 
 /** A service that calls by name from the machine's network. */

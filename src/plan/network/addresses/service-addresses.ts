@@ -5,6 +5,9 @@ import { appAbilitiesOf } from '#model/core/drivers.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 
+/** Owns the bridge of builds. No service can have this name. */
+export const buildsService = '_builds';
+
 type Networks = Pick<NodeSnapshot, 'networks'>;
 
 function findNetwork({ networks }: Networks, service: string, hasIpv6: boolean): UnitNetwork | undefined {

@@ -1,10 +1,7 @@
 // Finds the bridge on which a node builds images. It belongs to no service, so its rules let it call none. Pure.
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { networkOf } from '#plan/network/addresses/service-addresses.ts';
+import { buildsService, networkOf } from '#plan/network/addresses/service-addresses.ts';
 import { isFilterPending } from './updates.ts';
-
-/** In place of a service, which can't have this name. */
-export const buildsService = '_builds';
 
 /** Returns the name of the bridge once it has its rules, or why it could not be created; undefined until then. */
 export function buildNetworkOf(snapshot: NodeSnapshot): { name: string } | { problem: string } | undefined {

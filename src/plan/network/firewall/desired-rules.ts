@@ -1,12 +1,14 @@
 // Decides the rules of a node's firewall: who reaches which bridge and port, and the way of connections to virtual addresses. Pure.
 // Guarantees: the bridge of a service is internal while any of its instances here is, because a container can take the address of its neighbour.
 import { calledName, parseCalledName } from '#model/core/address.ts';
+import { caddyAddressesOf } from '#model/ingress/routes.ts';
+import { claimedPortsOf } from '#model/network/ports.ts';
 import { isOnTrial } from '#model/network/trial.ts';
 import type { BridgeRule, ExtraPort, FirewallRules, HostService, NamedCaller, PortRule } from '#plan/core/node/firewall-rules.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodePort, portTableOf } from '#plan/network/ports/port-table.ts';
 import { ownUsersOf } from '#plan/network/ports/port-users.ts';
-import { needsMesh, networkOf } from '#plan/network/addresses/service-addresses.ts';
+import { buildsService, needsMesh, networkOf, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { meshProcessOf, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { reachesMetadata } from './cloud-metadata.ts';
@@ -84,9 +86,18 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
     if (bridge === undefined) return [];
     const [namesPort, sidecar] = [namesPortOf(snapshot, service), ipv6 && networkOf(snapshot, service)?.gateway];
     const [isInternal, hasMetadata] = [internal.has(service), reachesMetadata(snapshot, service)];
-    return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata }];
+    const ofBuilds = service === buildsService && { onlyPorts: portsForBuilds(snapshot) };
+    return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata, ...ofBuilds }];
   });
   return rules.sort((a, b) => (a.bridge < b.bridge ? -1 : 1));
+}
+
+/** Returns the ports of the machine that a build reaches: DNS, and those at which a registry or a mirror in the cluster may listen. */
+function portsForBuilds({ assignments, caddy, ownPorts }: NodeSnapshot): number[] {
+  const ofRoutes = caddy.table && caddy.mode !== 'off' ? caddyAddressesOf(caddy.table, caddy).map(portOf) : [];
+  const ofApps = assignments.flatMap((one) => [...claimedPortsOf(one), ...(one.mesh.streams ?? []).map(({ listen }) => listen)]);
+  const ports = [53, ...ofRoutes.filter(Number.isInteger), ...ofApps.filter((port) => !ownPorts?.has(port))];
+  return [...new Set(ports)].sort((a, b) => a - b);
 }
 
 /** Returns the port at which the sidecar of a service accepts its calls by name; undefined if names are off. */

@@ -25,7 +25,8 @@ import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import type { SidecarConfig, SidecarFile } from '#plan/core/node/sidecar-config.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
-import { buildNetworkOf, buildsService } from './build-network.ts';
+import { buildsService } from '#plan/network/addresses/service-addresses.ts';
+import { buildNetworkOf } from './build-network.ts';
 
 const planFilter = (snapshot: NodeSnapshot) => planPacketFilter(snapshot, localInstancesOf(snapshot));
 
@@ -576,4 +577,16 @@ test('a build waits for a bridge of its own and for its rules, and the bridge en
   assert.deepEqual(buildNetworkOf(guarded), { name: `net-${buildsService}` });
   const ended = { ...guarded, hasBuilds: false };
   assert.deepEqual([kinds(ended), buildNetworkOf(ended)], [['remove_network'], undefined]);
+});
+
+test('of the ports of its machine, a build reaches only DNS, routes and published ports, but none of the cluster', () => {
+  const publish = [5000, 2379].map((port) => ({ port, host_port: port }));
+  const registry = assignment('web-0', { run: { driver: 'docker', image: 'registry:1', publish } });
+  const networks = { known: true, value: [network(buildsService), network()] } as const;
+  const snapshot = node({}, {}, { assignments: [registry], hasBuilds: true, networks, ownPorts: new Map([[2379, 'the store']]) });
+  const table = { revision: 1, listen: [':8443'], routes: [{}] } as NodeSnapshot['caddy']['table'];
+  const script = rulesIn({ ...snapshot, caddy: { ...snapshot.caddy, mode: 'managed', table } }) ?? '';
+  assert.deepEqual(script.match(/iifname "br-.* ct status ! dnat .*/g), [
+    'iifname "br-_builds" ct status ! dnat meta l4proto { tcp, udp } th dport != { 53, 5000, 8443 } reject',
+  ]);
 });

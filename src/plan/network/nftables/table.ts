@@ -269,6 +269,12 @@ function isolationChains(rules: FirewallRules): string[] {
     sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [
       open,
+      // Translated connections are those to names and to the DNS server.
+      ...bridges.flatMap(({ bridge, onlyPorts }) =>
+        onlyPorts
+          ? `iifname ${quoted(bridge)} ct status ! dnat meta l4proto { tcp, udp } th dport != { ${onlyPorts.join(', ')} } reject`
+          : [],
+      ),
       ...(range === undefined
         ? []
         : [

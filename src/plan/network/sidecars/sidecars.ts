@@ -17,6 +17,7 @@ import type { UnitNetwork } from '#plan/core/unit.ts';
 import { arePortsPending, isTablePending } from '#plan/network/firewall/updates.ts';
 import { addressesInUse, takenAddresses } from '#plan/network/ports/port-table.ts';
 import {
+  buildsService,
   controlAddress,
   hostPort,
   ipv6NetworkOf,
@@ -39,7 +40,6 @@ import {
 } from '#plan/core/node/snapshot.ts';
 import { sameJson } from '#model/core/json.ts';
 import { instanceIn, localAddressesIn, type SidecarConfig, type SidecarInstance } from '#plan/core/node/sidecar-config.ts';
-import { buildsService } from '#plan/network/firewall/build-network.ts';
 
 /** Time that a sidecar gets to load new files by itself before the agent asks for a reload. */
 const reloadAfterMs = 3000;

@@ -1,0 +1,35 @@
+// stack-builds.real.test.ts has the builds themselves.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { silentLog } from '#platform/silent-log.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import { BuildQueue } from './build-queue.ts';
+import { type StackBuildOptions, StackBuilds } from './stack-builds.ts';
+
+test('a build continues while it has a caller, and is cancelled five minutes after the last one has left', async (t) => {
+  const [clock, directory] = [new SimulatedClock(), mkdtempSync(join(tmpdir(), 'builds-'))];
+  t.after(() => rmSync(directory, { recursive: true }));
+  const options = { clock, log: silentLog, directory, limits: {}, builder: {}, queue: new BuildQueue(clock) };
+  const builds = new StackBuilds(options as unknown as StackBuildOptions);
+  const [started, state] = [Promise.withResolvers<void>(), { isHeld: true }];
+  // Without its bridge, the build waits.
+  builds.useOrders({ buildNetwork: () => void started.resolve(), holdBuildNetwork: () => () => void (state.isHeld = false) });
+  const request = { remote: { url: 'https://git.example/a' }, commit: '1'.repeat(40), variables: {} };
+  const call = (left: AbortSignal) => builds.build('shop', { ...request, builds: [{ image: 'app', args: ['/repository'] }] }, left);
+  const cancelled = assert.rejects(call(AbortSignal.abort()), { message: 'the build was cancelled' });
+  await started.promise;
+  await clock.advance(299_000);
+  const second = new AbortController();
+  void call(second.signal);
+  void call(AbortSignal.abort());
+  await clock.advance(301_000);
+  second.abort();
+  await clock.advance(299_000);
+  assert.equal(state.isHeld, true);
+  await clock.advance(2000);
+  assert.equal(state.isHeld, false);
+  await cancelled;
+});

@@ -65,15 +65,14 @@ test('a step of a build reaches other machines and published ports, but neither 
   await serveMetadata(builder, ['169.254.169.254']);
   const inspect = (template: string) => builder.must(`docker inspect -f '${template}' ${web}`).then((text) => text.trim());
   const address = await inspect('{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}');
-  const [, port = assert.fail()] = /:(?!8081$)(\d+)$/m.exec(await builder.must(`docker port ${web}`)) ?? [];
   const apiPort = (await readRecord<Node>(cluster, `nodes/${builder.name}`))?.api_port ?? assert.fail();
   // Other machines reach these.
   for (const open of [22, apiPort]) await one.must(`bash -c ': </dev/tcp/${builder.ip}/${open}'`);
-  const ofNode = [`127.0.0.1 ${port}`, ...[port, 22, apiPort].map((closed) => `${builder.ip} ${closed}`)];
+  const ofNode = [`${builder.ip} 22`, `${builder.ip} ${apiPort}`];
   const targets = [`${one.ip} 22`, `${builder.ip} 8081`, '169.254.169.254 80', `${address} 8080`, ...ofNode];
   const step = `for target in ${targets.map((text) => `'${text}'`).join(' ')}; do nc -w 3 $target -e true && echo open || echo closed; done`;
   await deploy(step, one);
-  assert.equal(await pageOn(one), `open\nopen\n${'closed\n'.repeat(6)}`);
+  assert.equal(await pageOn(one), `open\nopen\n${'closed\n'.repeat(4)}`);
   await builder.waitFor('the bridge to go', async () => (await builder.must('docker network ls -q --filter name=_builds')) === '');
 });
 

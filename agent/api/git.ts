@@ -1,6 +1,7 @@
 // Answers questions about git repositories; src/api/git-protocol.ts defines them.
 // Guarantees: a stack has one request at a time, so a slow or large repository delays no other stack. The work ends with the channel.
 import type { IncomingMessage } from 'node:http';
+import PQueue from 'p-queue';
 import { answerChannel, type Send } from '#agent/core/channel.ts';
 import type { Repositories } from '#agent/git/repositories.ts';
 import { resolveRef, scanHostKey } from '#agent/git/server.ts';
@@ -17,6 +18,8 @@ export interface GitSource {
 
 const turns = new KeyedMutex();
 const registries = new RegistryClient();
+/** Characters of all paths of one image. */
+const longestVolumes = 4096;
 
 /** Without `stack`, the repository is a catalogue. */
 export async function answerGit({ repositories }: GitSource, stack: string | undefined, upgrade: IncomingMessage): Promise<void> {
@@ -40,7 +43,10 @@ async function answer(
 ): Promise<object | void> {
   if (request.type === 'host_key') return { host_key: await scanHostKey(request.remote, signal) };
   if (request.type === 'resolve') return resolveRef(request.remote, signal, request.ref);
-  if (request.type === 'volumes') return Object.fromEntries((await Promise.all(request.images.map(volumesOf))).flat());
+  if (request.type === 'volumes') {
+    const lookups = request.images.map((image) => () => volumesOf(image, signal));
+    return Object.fromEntries((await new PQueue({ concurrency: 4 }).addAll(lookups)).flat());
+  }
   return repositories.withCommit<object | void>({ ...request, stack }, signal, (files) => {
     if (request.type === 'describe') return files.describe();
     if (request.type === 'files') return files.find(request.paths);
@@ -48,7 +54,9 @@ async function answer(
   });
 }
 
-async function volumesOf(image: string): Promise<[string, string[]][]> {
-  const text = isLoopbackRegistry(registryHostOf(image)) ? undefined : await registries.configurationOf(image).catch(() => undefined);
-  return text === undefined ? [] : [[image, volumesIn(text)]];
+/** The repository chooses the registry, so an answer may be hostile. */
+async function volumesOf(image: string, signal: AbortSignal): Promise<[string, string[]][]> {
+  if (signal.aborted || isLoopbackRegistry(registryHostOf(image))) return [];
+  const paths = await registries.configurationOf(image).then(volumesIn, () => undefined);
+  return paths && paths.join().length <= longestVolumes ? [[image, paths]] : [];
 }

@@ -107,7 +107,8 @@ export class CommitFiles {
   async texts(patterns: readonly string[]): Promise<Record<string, string>> {
     using blobs = new Blobs(this.#place);
     const found: [string, string][] = [];
-    for (const entry of this.#tree.values()) {
+    for (const [at, entry] of [...this.#tree.values()].entries()) {
+      if (at % 1000 === 0) await new Promise(setImmediate);
       const name = entry.path.slice(repositoryRoot.length + 1);
       if (entry.kind !== 'file' || entry.size > largestRead || !patterns.some((one) => matchesPattern(name, one))) continue;
       const content = await blobs.whole(entry);

@@ -136,6 +136,23 @@ test('a ref is a branch or else a tag, a force-push moves it, and an earlier com
   await assert.rejects(repository.readTexts('a'.repeat(40), ['a']), { code: 'not_found' });
 });
 
+test('a server with protocol 0 gives the commit of an annotated tag at which no branch ends', async () => {
+  const { commit, repository } = await pushed('tagged', { a: '1' });
+  await git.git('tagged', ['tag', '-m', 'Release', 'v1', commit]);
+  await git.push('tagged', { a: '2' });
+  git.intercept = (request) => !delete request.headers['git-protocol'];
+  assert.deepEqual(await repository.readTexts((await repository.resolve('v1')).commit, ['a']), { a: '1' });
+  await assert.rejects(repository.readTexts('a'.repeat(40), ['a']), { code: 'not_found' });
+});
+
+test('a nearly full disk drops the unused commits, and refuses a fetch', async () => {
+  const { commit, repository } = await pushed('full', { a: '1' });
+  await repository.readTexts(commit, ['a']);
+  gitLimits.freeBytes = Number.MAX_SAFE_INTEGER;
+  await assert.rejects(repository.readTexts(await git.push('full', { a: '2' }), ['a']), { code: 'disk_full' });
+  assert.deepEqual(cached(), []);
+});
+
 test('a refused token, a missing repository, a server that is down and an unknown CA have different errors', async (t) => {
   await git.push('private', { a: '1' });
   for (const remote of [{ url: git.httpsUrl('private') }, { ...remoteOf('private'), token: 'revoked' }, remoteOf('missing')])

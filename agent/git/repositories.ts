@@ -1,9 +1,10 @@
 // The commits that a builder has fetched, each in a bare repository of its own.
 // Guarantees: a commit is only shown to callers with the stack, the URL and the credentials that have fetched it. A stack fetches one
 // commit at a time. Unused commits are removed after a day, if they exceed their limit together, and when the agent starts.
-import { chown, lstat, mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
+import { chown, lstat, mkdir, mkdtemp, readdir, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import PQueue from 'p-queue';
+import { bytesText } from '#model/core/bytes.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
@@ -11,6 +12,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { builderRole, type GitRemote, isCommitId } from '#model/stacks/git.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
+import { gitLimits } from '#plan/stacks/git-failures.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { NodePorts } from '#platform/ports.ts';
 import { CommitFiles } from './commit-files.ts';
@@ -71,7 +73,7 @@ export class Repositories {
     try {
       return await use(await CommitFiles.open({ directory: cached.directory, signal }, commit));
     } finally {
-      if (--cached.users === 0) cached.cancelExpiry = this.#options.clock.deadline(keepMs, () => this.#drop(key, cached));
+      if (--cached.users === 0) cached.cancelExpiry = this.#options.clock.deadline(keepMs, () => void this.#drop(key, cached));
     }
   }
 
@@ -88,6 +90,7 @@ export class Repositories {
   async #fetch(key: string, remote: GitRemote, commit: string, signal: AbortSignal): Promise<Cached> {
     await this.#emptied;
     await mkdir(this.#options.directory, { recursive: true, mode: 0o700 });
+    await this.#makeRoom();
     const directory = await mkdtemp(`${this.#options.directory}/`);
     const cached = { directory, bytes: 0, users: 1 };
     try {
@@ -102,13 +105,22 @@ export class Repositories {
     this.#cached.set(key, cached);
     let bytes = 0;
     for (const [at, [its, one]] of [...this.#cached].reverse().entries())
-      if (((bytes += one.bytes) > mostBytes || at >= mostCommits) && one.users === 0) this.#drop(its, one);
+      if (((bytes += one.bytes) > mostBytes || at >= mostCommits) && one.users === 0) void this.#drop(its, one);
     return cached;
   }
 
-  #drop(key: string, { cancelExpiry, directory }: Cached): void {
+  /** Drops the unused commits if the disk is nearly full. Throws `disk_full` if that is not enough. */
+  async #makeRoom(): Promise<void> {
+    const hasRoom = () => statfs(this.#options.directory).then(({ bavail, bsize }) => bavail * bsize >= gitLimits.freeBytes);
+    if (await hasRoom()) return;
+    await Promise.all([...this.#cached].filter(([, { users }]) => users === 0).map(([key, one]) => this.#drop(key, one)));
+    if (!(await hasRoom()))
+      throw new PhotonError('disk_full', `could not fetch: the builder keeps its last ${bytesText(gitLimits.freeBytes)} of disk for apps`);
+  }
+
+  #drop(key: string, { cancelExpiry, directory }: Cached): Promise<void> {
     cancelExpiry?.();
     this.#cached.delete(key);
-    void remove(directory);
+    return remove(directory);
   }
 }

@@ -2,10 +2,14 @@
 // Guarantees: no connection goes to loopback, a link-local address or a cloud's metadata, whatever DNS or a redirect says. A token is only
 // sent over HTTPS, and SSH needs a pinned host key.
 import { lookup } from 'node:dns/promises';
+import PQueue from 'p-queue';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { type GitRemote, isCommitId, isHostKey, isRef, parseGitUrl } from '#model/stacks/git.ts';
 import { isLocalAddress, isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
 import { type GitRun, runGit, type Server } from './program.ts';
+
+/** A name server that never answers must leave a thread for the agent's other lookups. */
+const lookups = new PQueue({ concurrency: 1 });
 
 async function findServer(remote: GitRemote): Promise<Server> {
   const url = parseGitUrl(remote.url);
@@ -14,9 +18,11 @@ async function findServer(remote: GitRemote): Promise<Server> {
   // curl takes these names for loopback, without a lookup.
   const found = isLoopbackRegistry(host)
     ? []
-    : await lookup(host, { all: true }).catch(({ code }: NodeJS.ErrnoException) => {
-        throw new PhotonError('git_unreachable', `could not fetch from ${url.url}: the builder can't resolve ${host} (${code})`);
-      });
+    : await lookups
+        .add(() => lookup(host, { all: true }))
+        .catch(({ code }: NodeJS.ErrnoException) => {
+          throw new PhotonError('git_unreachable', `could not fetch from ${url.url}: the builder can't resolve ${host} (${code})`);
+        });
   const addresses = found.map(({ address }) => address).filter((address) => !isLocalAddress(address));
   if (addresses.length > 0) return { ...remote, ...url, addresses };
   throw new PhotonError('policy_refused', `could not fetch from ${url.url}: it leads to a loopback, link-local or metadata address`, {
@@ -70,5 +76,13 @@ export async function resolveRef(remote: GitRemote, signal: AbortSignal, ref = '
 export async function fetchCommit(remote: GitRemote, commit: string, directory: string, signal: AbortSignal): Promise<void> {
   const script = `git init --quiet --bare --template= --object-format=${commit.length === 64 ? 'sha256' : 'sha1'}
     git fetch --quiet --depth=1 --no-tags --no-recurse-submodules -- "$@"`;
-  await askServer(remote, { script, args: [commit], directory, signal });
+  const fetch = (id: string) => askServer(remote, { script, args: [id], directory, signal });
+  await fetch(commit).catch(async (thrown: unknown) => {
+    if (asPhotonError(thrown).code !== 'not_found') throw thrown;
+    // With protocol 0, as behind an sshd with default settings, a server gives the commit of an annotated tag only through that tag.
+    const tags = await askServer(remote, { script: 'git ls-remote --tags -- "$1"', signal });
+    const tag = new RegExp(`^(\\w+)\\t.*\\n${commit}\\t.*\\^\\{\\}$`, 'm').exec(tags)?.[1];
+    if (!isCommitId(tag)) throw thrown;
+    await fetch(tag);
+  });
 }

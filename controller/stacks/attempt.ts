@@ -9,14 +9,25 @@ import { deployCommit, remoteOf } from '#ops/stacks/commit.ts';
 import { waitDeployed } from '#ops/stacks/deploy.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import { readVariables } from '#ops/stacks/record.ts';
+import { readStack } from '#ops/stacks/records.ts';
 import { rollbackStack } from '#ops/stacks/redeploy.ts';
+import { readStates, type ServiceState } from '#ops/stacks/state.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readRecord } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { plainText } from '#plan/explain/problems/alert-texts.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
-import { advanced, afterTrouble, dueCommit, type Followed, isFaultOfCommit, restoreTargetOf, rolloutMs } from '#plan/stacks/following.ts';
+import {
+  advanced,
+  afterTrouble,
+  dueCommit,
+  type Followed,
+  isFaultOfCommit,
+  restoreTargetOf,
+  rolloutMs,
+  unconfirmedOf,
+} from '#plan/stacks/following.ts';
 import type { ClusterPorts, Guard } from '#platform/ports.ts';
 import { changeStackStatus } from '#store/stack-status.ts';
 
@@ -50,6 +61,9 @@ async function each<E, R>(operation: AsyncGenerator<E, R>, take: (event: E) => P
 function checkWritten(records: readonly Written[]): void {
   for (const { error, id, kind } of records) if (error) throw new PhotonError(error.code, error.message, { where: `${kind}/${id}` });
 }
+
+const isRun = (job: string, written: readonly Written[]): boolean =>
+  written.some(({ id, kind }) => kind === 'job-run' && id.startsWith(`${job}/`));
 
 export class Attempt {
   readonly #ports: ClusterPorts;
@@ -107,8 +121,9 @@ export class Attempt {
     try {
       const deployed = await each(deployCommit(context, { record, git, remote, commit, variables, onBuild }), async (event) => {
         if (event.type === 'finding' && event.effect === 'refused') this.#refusal ??= describeFinding(event);
-        if (event.type === 'finding' || event.type === 'warning')
-          this.#notes.push(event.type === 'finding' ? describeFinding(event) : event.message);
+        if (event.type === 'finding') this.#notes.push(describeFinding(event));
+        if (event.type === 'warning') this.#notes.unshift(event.message);
+        if (event.type === 'note') this.#notes.push(event.message);
         // It comes before the first write.
         if (event.type === 'planned') await this.#step({ state: 'deploying' }, unconfirmed);
       });
@@ -125,15 +140,22 @@ export class Attempt {
     }
   }
 
-  /** Throws `process_failed` if the services do not become ready. */
-  async #awaitReady(deployed: readonly Written[]): Promise<void> {
-    const [before, open] = [(await this.#read()).record.deployments?.[0]?.number, { text: '' }];
+  /** Throws `process_failed` if the jobs and the changed services do not become ready. The others are not the fault of the commit. */
+  async #awaitReady(written: readonly Written[]): Promise<void> {
+    const followed = await this.#read();
+    const [before, open] = [followed.record.deployments?.[0]?.number, { text: '' }];
+    const changed = unconfirmedOf(followed).flatMap(({ services = [] }) => services);
+    const deployed = written.filter(({ id, kind }) => kind !== 'service' || changed.includes(id) || isRun(id, written));
     const { cause, outcome } = await each(waitDeployed(this.#context, { deployed, timeoutMs: rolloutMs }), (event) => {
       if (event.type !== 'progress') return;
       const row = event.rows.find(({ state }) => state === 'failed') ?? event.rows.find(({ state }) => state !== 'done');
       open.text = `${row?.name}: ${row?.text}`;
     });
-    if (outcome === 'done') return;
+    if (outcome === 'done') {
+      const others = await this.#unready(written.filter((one) => !deployed.includes(one)).map(({ id }) => id));
+      for (const { reason, service } of others) this.#notes.unshift(`${service} is unchanged, and is not ready: ${reason}`);
+      return;
+    }
     if (outcome === 'interrupted' || cause !== undefined) throw new PhotonError('store_unreachable', 'could not observe the rollout');
     if ((await this.#read()).record.deployments?.[0]?.number !== before)
       throw new PhotonError('conflict', 'a user has deployed the stack meanwhile');
@@ -143,31 +165,52 @@ export class Attempt {
     );
   }
 
+  /** Returns those of these services that fail or wait. A job with a schedule may wait for weeks. */
+  async #unready(names: readonly string[]): Promise<ServiceState[]> {
+    const { services } = await each(readStack(this.#context, this.#subject.stack), () => undefined);
+    const named = services.filter((found) => found.ok && names.includes(found.entry.record.name) && !found.entry.record.schedule);
+    return named.length === 0
+      ? []
+      : (await readStates(this.#context, named)).filter(({ state }) => state === 'failed' || state === 'waiting');
+  }
+
   /** Rolls back if the status asks for that. */
-  async #restore(status: StackStatus): Promise<void> {
-    if (status.attempt?.state !== 'restoring') return;
-    const { message = '', request, retry } = status.attempt;
-    const { record } = await this.#read();
+  async #restore(status: StackStatus): Promise<StackStatus> {
+    if (status.attempt?.state !== 'restoring') return status;
+    const { commit, message = '', request, retry } = status.attempt;
+    const followed = { ...(await this.#read()), status };
+    const { record } = followed;
+    const unconfirmed = unconfirmedOf(followed);
+    const [latest] = unconfirmed;
+    const fail = (outcome: string, isSettled: boolean) =>
+      this.#step({ state: 'failed', request, message: this.#text(outcome + message) }, () => (isSettled ? { restore_to: undefined } : {}));
+    const rolledBack = (to: number | undefined) => fail(`a rollback to deployment ${to} was started, because `, true);
+    // By a leader that was killed before it could say so.
+    if (latest?.origin.type === 'rollback' && latest.created_by === this.#context.operator && latest.state === 'written')
+      return rolledBack(latest.origin.to);
+    if (latest?.state === 'written' && !unconfirmed.some(({ origin }) => origin.commit === commit)) {
+      // This commit has changed nothing. The one whose wait it has ended stays, unless that has failed too.
+      const unready = await this.#unready(unconfirmed.flatMap(({ services = [] }) => services));
+      if (!unready.some(({ state }) => state === 'failed')) return fail('', unready.length === 0);
+    }
     const to = restoreTargetOf(record, status);
-    let outcome = '';
-    if (to !== undefined)
-      try {
-        const input = { stack: record.stack, to, prune: true, basedOn: record.deployments?.[0]?.number ?? 0 };
-        checkWritten(await each(rollbackStack(this.#context, input), () => undefined));
-        outcome = `the stack was rolled back to deployment ${to}, because `;
-      } catch (thrown) {
-        const error = asPhotonError(thrown);
-        // Later commits wait for the rollback, so it is not retried for ever.
-        if ((error.class === 'retryable' || error.class === 'conflict') && !retry?.is_lasting) throw error;
-        outcome = `could not roll back to deployment ${to} (${plainText(error.describe(), most.note)}); `;
-      }
-    await this.#step({ state: 'failed', request, message: this.#text(outcome + message) });
+    if (to === undefined) return fail('', false);
+    try {
+      const input = { stack: record.stack, to, prune: true, basedOn: record.deployments?.[0]?.number ?? 0 };
+      checkWritten(await each(rollbackStack(this.#context, input), () => undefined));
+    } catch (thrown) {
+      const error = asPhotonError(thrown);
+      // Later commits wait for the rollback, so it is not retried for ever.
+      if ((error.class === 'retryable' || error.class === 'conflict') && !retry?.is_lasting) throw error;
+      return fail(`could not roll back to deployment ${to} (${plainText(error.describe(), most.note)}); `, false);
+    }
+    return rolledBack(to);
   }
 
   /** Saves the state of the attempt. Throws `aborted` if a later commit, or the end of the lead, has ended it. */
   #step(
     step: Pick<CommitAttempt, 'state'> & Partial<CommitAttempt>,
-    more?: (status: StackStatus) => { restore_to: number | undefined },
+    more?: (status: StackStatus) => { restore_to?: number | undefined },
   ): Promise<StackStatus> {
     if (this.#context.signal.aborted) throw new PhotonError('aborted', 'the attempt has ended');
     const { commit, git } = this.#subject;

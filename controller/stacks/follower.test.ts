@@ -198,10 +198,68 @@ test('a failed rollout restores the last commit that was ready, even after one t
   const { commit } = await open();
   await attemptOf(git.push(url, composeOf('slow')), ['deploying']);
   await until(async () => (await image()) === 'slow');
-  assert.match((await push('bad')).message ?? '', /^the stack was rolled back to deployment 1, because shop-web: .*it crashes/);
+  assert.match((await push('bad')).message ?? '', /^a rollback to deployment 1 was started, because shop-web: .*it crashes/);
   assert.equal(await image(), 'web:1');
   assert.match(await described(), new RegExp(`deployment 4 has commit ${commit.slice(0, 12)}`));
   assert.deepEqual([(await push('web:2')).state, await image()], ['deployed', 'web:2']);
+});
+
+test('a commit that fails before it writes leaves the replaced one running, unless that has failed too', async (t) => {
+  const { api, attemptOf, git, history, image, open, push, status, until } = await bed(t);
+  await open();
+  const [refused, key] = [() => push('web:2', 'ports: [x]'), keyOf('demo', 'service-status', 'shop-web')];
+  await attemptOf(git.push(url, composeOf('slow')), ['deploying']);
+  await until(async () => (await image()) === 'slow');
+  assert.deepEqual([(await refused()).state, await image(), (await status())?.restore_to], ['failed', 'slow', 1]);
+  const [{ modRevision, record } = assert.fail()] = await readEntries(api, 'service');
+  const revision = revisionOf(record);
+  const seen = { ...(await readRecord(api, 'service-status', ['shop-web'])), observed_mod_revision: modRevision, revision };
+  await api.put(key, { ...seen, rollout: { state: 'failed', revision, message: 'it crashes', since: '2026-12-01T00:00:00Z' } });
+  assert.deepEqual([(await refused()).state, await image(), (await history()).length], ['failed', 'web:1', 3]);
+});
+
+test('a variable that is set during a bad rollout neither prevents the rollback nor is lost by it', async (t) => {
+  const { admin, api, attemptOf, git, history, image, open, push, until } = await bed(t);
+  await open();
+  const uses = 'command: ["${COLOR:-red}"]';
+  await push('web:2', uses);
+  await attemptOf(git.push(url, composeOf('slow', uses)), ['deploying']);
+  await until(async () => (await history())[0]?.state === 'written' && (await image()) === 'slow');
+  await collect(ops.setStackVariables(admin, { stack, setVariables: { COLOR: 'blue' } }));
+  assert.deepEqual([(await push('bad', uses)).state, await image()], ['failed', 'web:2']);
+  assert.deepEqual((await readRecord(api, 'stack', [stack]))?.variables?.names, ['COLOR']);
+});
+
+test('a broken service that a commit does not change is named, and does not fail that commit', async (t) => {
+  const { admin, api, image, open, push, until } = await bed(t);
+  await open();
+  const worker = '\n  worker: { image: worker }';
+  await push('web:1', worker);
+  const revision = (await readRecord(admin, 'service-status', ['shop-worker']))?.revision;
+  await api.put(keyOf('demo', 'service-status', 'shop-worker'), {
+    ...(await until(() => readRecord(admin, 'service-status', ['shop-worker']))),
+    rollout: { state: 'failed', revision, message: 'it crashes', since: '2026-12-01T00:00:00Z' },
+  });
+  const { notes, state } = await push('web:2', worker);
+  assert.deepEqual([state, await image()], ['deployed', 'web:2']);
+  assert.match(String(notes), /shop-worker is unchanged, and is not ready/);
+});
+
+test('a commit says that a writable directory keeps its files, and is retried if a node could not be asked or get them', async (t) => {
+  const { agents, attemptOf, api, git, open, status, until } = await bed(t);
+  await open();
+  await api.put(keyOf('demo', 'node', 'n1'), { ...(await readRecord(api, 'node', ['n1'])), last_heartbeat: '2026-12-01T00:00:00Z' });
+  const lost = () => Promise.reject(new PhotonError('api_unreachable', 'it restarts'));
+  const [asks, sends] = [t.mock.method(agents, 'hasProject', lost), t.mock.method(agents, 'sendArchive', lost)];
+  const more = '\n  db: { image: db, volumes: ["./html:/html", "data:/data"] }\nvolumes: { data: {} }';
+  const commit = git.push(url, { 'compose.yaml': `services:${more}\n`, 'html/index.html': 'one' });
+  await until(async () => (await status())?.attempt?.retry?.message.includes('could not ask n1'));
+  asks.mock.restore();
+  await until(() => sends.mock.callCount() > 1);
+  sends.mock.restore();
+  const { notes, state } = await attemptOf(commit);
+  assert.deepEqual([state, agents.received.length], ['deployed', 1]);
+  assert.match(String(notes), /html is the volume \S+, which keeps the files of its first deployment/);
 });
 
 test('a failed build is a failed commit, and a lost builder is not', async (t) => {
@@ -301,7 +359,7 @@ test("a commit has the rights of the stack's deployer, even if an admin connecte
 });
 
 test('host access waits for an operator, who approves exactly the commit that was checked', async (t) => {
-  const { admin, api, attemptOf, history, image, lead, open, problems, push } = await bed(t);
+  const { admin, api, attemptOf, described, history, image, lead, open, problems, push } = await bed(t);
   await open();
   const pinned = `web@sha256:${'a'.repeat(64)}`;
   const first = await push(pinned, 'cap_add: [NET_ADMIN]');
@@ -317,8 +375,10 @@ test('host access waits for an operator, who approves exactly the commit that wa
   await attemptOf(commit);
   const asked = await approve(commit).catch((thrown: unknown) => thrown);
   assert.ok(asked instanceof GrantNeeded, String(asked));
+  await assert.rejects(approve(commit.slice(0, 39)), { code: 'invalid_argument' });
+  assert.match(await described(), new RegExp(`stack approve shop ${commit}`));
   await approve(
-    commit.slice(0, 7),
+    commit,
     asked.requests.map(({ id }) => id),
   );
   await attemptOf(commit, ['deployed']);

@@ -45,6 +45,8 @@ PASSWORD_HASH_ALGO = pbkdf2_v1
 ALLOWED_HOST_LIST = private
 SKIP_TLS_VERIFY = true
 DELIVER_TIMEOUT = 120
+[git.config]
+uploadpack.packObjectsHook = sh ${dir}/hook
 [actions]
 ENABLED = false
 [cron.update_checker]
@@ -112,7 +114,8 @@ export async function startGitea(host: HostNet) {
   const { certPem, keyPem } = workshop.certificate(ca, { extensions: [`subjectAltName = IP:${ip}`] });
   workshop.close();
   mkdirSync(dir);
-  const files = { 'app.ini': settingsOf(dir, ip), 'cert.pem': certPem, 'key.pem': keyPem, 'ca.pem': ca.certPem };
+  const hook = `while [ -e ${dir}/hold ]; do sleep 0.1; done; exec "$@"`;
+  const files = { 'app.ini': settingsOf(dir, ip), 'cert.pem': certPem, 'key.pem': keyPem, 'ca.pem': ca.certPem, hook };
   for (const [name, content] of Object.entries(files)) writeFileSync(join(dir, name), content);
   for (const name of ['', ...Object.keys(files)]) chownSync(join(dir, name), nobody, nobody);
   const [enter, where] = entering(netns);
@@ -160,6 +163,11 @@ export async function startGitea(host: HostNet) {
     /** Returns a new token that reads the user's repositories. */
     createToken: async (name: string): Promise<string> =>
       (await api<{ sha1: string }>('POST', `/users/${user}/tokens`, { name, scopes: ['read:repository'] })).sha1,
+    /** Makes fetches wait until the returned function is called. Refs are still listed. */
+    holdFetches(): () => void {
+      writeFileSync(join(dir, 'hold'), '');
+      return () => rmSync(join(dir, 'hold'));
+    },
     /** Starts the server again after `stop`. */
     start,
     stop,

@@ -18,12 +18,19 @@ import { type InstalledCluster, installCluster } from './cluster.ts';
 let cluster: InstalledCluster;
 let gitea: Gitea;
 let repository: Awaited<ReturnType<Gitea['createRepository']>>;
+let token: string;
 let revokeKey: () => Promise<void>;
 let client: ChildProcess | undefined;
 /** The page of each response to the client, or its error. */
 const responses: string[] = [];
 const alerts: string[] = [];
-const receiver = createServer((request, response) => void text(request).then((body) => alerts.push(body) && response.end()));
+/** The paths that the receiver refuses: a build or an app waits for them. */
+const gates = new Set<string | undefined>();
+const receiver = createServer(
+  (request, response) =>
+    void text(request).then((body) => alerts.push(body) && response.writeHead(gates.has(request.url) ? 503 : 200).end()),
+);
+const receiverUrl = (): string => `http://${cluster.net.gateway}:${(receiver.address() as AddressInfo).port}`;
 
 const dockerfile = `FROM scratch
 COPY busybox /bin/busybox
@@ -57,7 +64,7 @@ before(async () => {
   await cluster.first.must('mkdir -p /etc/ssl/certs; cat >>/etc/ssl/certs/ca-certificates.crt', { input: gitea.caPem });
   repository = await gitea.createRepository('shop');
   await once(receiver.listen(0, cluster.net.gateway), 'listening');
-  await ctl(['alert', 'add', 'ops', '--delay=1s'], `http://${cluster.net.gateway}:${(receiver.address() as AddressInfo).port}/`);
+  await ctl(['alert', 'add', 'ops', '--delay=1s'], `${receiverUrl()}/`);
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(async () => {
@@ -102,21 +109,21 @@ async function deployed(commit: string, page: string): Promise<void> {
 
 const deploy = async (page: string): Promise<void> => deployed(await repository.push(`Show ${page}`, { ...good, page }), page);
 
+/** Waits until only ready instances of the image that the stack asks for are left. */
+const restored = () => ctl(['rollout', 'status', 'shop-web', '--wait']);
+
 async function refused(changes: Changes): Promise<string> {
   const { message = '', state } = await attemptOf(await repository.push('Break it', { ...good, page: 'broken', ...changes }));
   assert.equal(state, 'failed', message);
   return message;
 }
 
-test('one command leads from a repository to an app on HTTPS, once the server has the deploy key', async () => {
+test('one command leads from a repository to an app on HTTPS that follows its branch', async () => {
   const busybox = Buffer.from(await cluster.first.must('base64 -w0 /bin/busybox'), 'base64');
   const commit = await repository.push('Open the shop', { ...good, busybox, page: 'one' });
-  const command = ['stack', 'deploy', 'shop', '--from', repository.ssh, '--host', 'shop.internal'];
-  const { code, stderr, stdout } = await cluster.admin.ctl(command);
-  assert.equal(code, 1, stderr);
-  assert.ok(stdout.includes(gitea.fingerprint), stdout);
-  revokeKey = await repository.addKey(/ssh-ed25519 \S+ shop@prod/.exec(stderr)?.[0] ?? assert.fail(stderr));
-  assert.match(await ctl(command), /building one/);
+  token = await gitea.createToken('cluster');
+  const printed = await ctl(['stack', 'deploy', 'shop', '--from', repository.https, '--token-file', '-', '--host', 'shop.internal'], token);
+  assert.match(printed, /building one.*^https:\/\/shop\.example/ms);
   const { netns } = await cluster.net.addHost('client', 60);
   const [enter, where] = entering(netns);
   const started = spawn(enter, [where, process.execPath, '-e', load, '--', cluster.first.ip, await ctl(['tls', 'root'])], {
@@ -127,6 +134,18 @@ test('one command leads from a repository to an app on HTTPS, once the server ha
   await served('one');
   assert.equal(await cluster.machine(2).must(`busybox wget -qO- --header 'Host: shop.internal' http://${cluster.first.ip}/page`), 'one');
   assert.match(await ctl(['stack', 'status', 'shop']), new RegExp(`commit ${commit.slice(0, 12)}: Open the shop`));
+  // It has no webhook yet.
+  await deploy('polled');
+});
+
+test('over SSH, the command pins the host key, and works once the server has the deploy key', async () => {
+  const command = ['stack', 'deploy', 'shop', '--from', repository.ssh];
+  const { code, stderr, stdout } = await cluster.admin.ctl(command);
+  assert.equal(code, 1, stderr);
+  assert.ok(stdout.includes(gitea.fingerprint), stdout);
+  revokeKey = await repository.addKey(/ssh-ed25519 \S+ shop@prod/.exec(stderr)?.[0] ?? assert.fail(stderr));
+  await ctl(command);
+  await served('polled');
 });
 
 test("Gitea's webhook deploys a push without a failed request; the last of three commits wins, and so does a force-push", async () => {
@@ -146,7 +165,8 @@ test('a commit that does not build, or whose app crashes, leaves the running one
   assert.deepEqual(await history(), before);
   assert.match(await ctl(['stack', 'logs', 'shop', '--build']), /no compiler/);
   await waitFor('the alert', () => alerts.some((one) => one.includes('commit_failed')));
-  assert.match(await refused(crashing), new RegExp(`rolled back to deployment ${before[0]?.number}`));
+  assert.match(await refused(crashing), new RegExp(`rollback to deployment ${before[0]?.number} was started`));
+  await restored();
   await served('rewritten');
   assert.ok(!responses.includes('broken'));
 });
@@ -176,7 +196,6 @@ test('a revoked key is a problem until the stack gets a token, and a push arrive
   const commit = await repository.push('Five', { ...good, page: 'five' });
   await waitFor('the alert', () => alerts.some((one) => one.includes('following_blocked')));
   await served('rewritten');
-  const token = await gitea.createToken('cluster');
   await ctl(['stack', 'deploy', 'shop', '--from', repository.https, '--token-file', '-'], token);
   await deployed(commit, 'five');
   assert.ok(![...(await readStore(cluster, '')).records.values(), await cluster.first.journal()].join().includes(token));
@@ -191,20 +210,30 @@ test('a revoked key is a problem until the stack gets a token, and a push arrive
 });
 
 test('a controller that is killed in each phase of a commit finishes it, and also its rollback', async (t) => {
-  const phases = ['fetching', 'building', 'deploying', 'restoring'] as const;
-  const killIn = async (commit: string, phase: (typeof phases)[number]): Promise<void> => {
-    // A short phase may be over already. controller/stacks/follower.test.ts kills it before each write.
-    await attemptOf(commit, [...phases.slice(phases.indexOf(phase)), ...ends]);
+  const kill = async (): Promise<string | undefined> => {
     await cluster.first.must('systemctl reset-failed photoncloud-controller; systemctl kill --signal=KILL photoncloud-controller');
-    t.diagnostic(`killed for ${phase} while ${(await status())?.attempt?.state}`);
+    const state = (await status())?.attempt?.state;
     await revokeLease(cluster, 'controller/leader');
-    await waitFor('a leader', async () => (await readStore(cluster, 'controller/leader')).records.size > 0);
+    return state;
   };
-  const commit = await repository.push('Seven', { Dockerfile: `${dockerfile}RUN sleep 15\n`, page: 'seven' });
-  for (const phase of phases.slice(0, 3)) await killIn(commit, phase);
+  const waitsFor = (path: string): string => {
+    gates.add(path);
+    return `until wget -qO- ${receiverUrl()}${path}; do sleep 1; done`;
+  };
+  const releases = { fetching: gitea.holdFetches(), building: () => gates.delete('/build'), deploying: () => gates.delete('/start') };
+  const held = dockerfile.replace('CMD ', `RUN ${waitsFor('/build')}\nCMD ${waitsFor('/start')}; `);
+  const commit = await repository.push('Seven', { Dockerfile: held, page: 'seven' });
+  for (const phase of ['fetching', 'building', 'deploying'] as const) {
+    await attemptOf(commit, [phase, ...ends]);
+    assert.equal(await kill(), phase);
+    releases[phase]();
+  }
   await deployed(commit, 'seven');
   const broken = await repository.push('Eight', { ...crashing, page: 'broken' });
-  await killIn(broken, 'restoring');
-  assert.match((await attemptOf(broken)).message ?? '', /rolled back/);
+  // Nothing holds a rollback, so it may be over already. controller/stacks/follower.test.ts kills it before each write.
+  await attemptOf(broken, ['restoring', ...ends]);
+  t.diagnostic(`killed while ${await kill()}`);
+  assert.match((await attemptOf(broken)).message ?? '', /rollback to deployment \d+ was started/);
+  await restored();
   await served('seven');
 });

@@ -5,7 +5,7 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { parseGitUrl } from '#model/stacks/git.ts';
 import type { ConnectInput } from '#ops/stacks/following.ts';
-import { type CommitRequest, shortCommit } from '#plan/stacks/following.ts';
+import type { CommitRequest } from '#plan/stacks/following.ts';
 import { visible } from '#platform/terminal.ts';
 import { collect, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -19,7 +19,8 @@ import type { ComposeFlags } from './compose-bundle.ts';
 
 /** Longer than a build and a rollout. */
 const defaultWaitMs = 2 * 3_600_000;
-const localOnly = ['build', 'dryRun', 'keepImages', 'takeOver', 'dataOn', 'ignoreDataOn'];
+/** Only `stack approve` grants: a deployer may have chosen the stored ref, and the command names no commit. */
+const localOnly = ['build', 'dryRun', 'keepImages', 'takeOver', 'dataOn', 'ignoreDataOn', 'allowHostAccess', 'laterRevisions'];
 
 /** Adds the options of `stack deploy` for a repository. */
 export function gitOptions<Arguments extends unknown[], Options extends Record<string, unknown>>(command: Command<Arguments, Options>) {
@@ -34,7 +35,7 @@ export function gitOptions<Arguments extends unknown[], Options extends Record<s
     .option('--new-key', 'with --from: replace the deploy key');
 }
 
-interface GitFlags extends ComposeFlags, GrantFlags {
+interface GitFlags extends ComposeFlags {
   ref?: string | undefined;
   path?: string | undefined;
   host?: string[] | false | undefined;
@@ -82,18 +83,13 @@ export async function deployFrom(
     await terminal.ask('Press Enter when you have added the key. ');
     return connect({ ...input, newKey: false });
   });
-  return showCommit(context, stack, request, flags);
+  return showCommit(context, stack, request, flags.wait);
 }
 
-/** Shows the build and the deployment of a commit, and returns the exit code. With `allowHostAccess`, it approves the commit. */
-async function showCommit(
-  context: Context,
-  stack: string,
-  request: CommitRequest,
-  flags: GrantFlags & Pick<GitFlags, 'wait'>,
-): Promise<number> {
+/** Shows the build and the deployment of a commit, and returns the exit code. */
+async function showCommit(context: Context, stack: string, request: CommitRequest, wait = defaultWaitMs): Promise<number> {
   const { clock, ops } = context;
-  const [{ terminal }, { wait = defaultWaitMs }] = [progressContext(context), flags];
+  const { terminal } = progressContext(context);
   const untilMs = clock.monotonic() + wait;
   const show = (untilBuild: boolean) =>
     followWait(
@@ -107,12 +103,11 @@ async function showCommit(
     ended = await show(false);
   }
   const { attempt, code, outcome } = ended;
-  if (attempt?.state === 'needs_grant' && flags.allowHostAccess) return approve(context, stack, attempt.commit, flags);
   printResult(context, attempt ?? null, () => undefined);
   for (const note of attempt?.notes ?? []) terminal.err(`${visible(note)}\n`);
   if (outcome === 'failed' && (attempt?.state === 'failed' || attempt?.state === 'needs_grant')) {
     const reason = attempt.state === 'failed' ? 'commit_failed' : 'commit_needs_grant';
-    terminal.err(`to fix it: ${adviceOn(reason, {}, { stack, commit: shortCommit(attempt.commit) })}\n`);
+    terminal.err(`to fix it: ${adviceOn(reason, {}, { stack, commit: attempt.commit })}\n`);
   }
   if (outcome !== 'done') return code;
   printPublished(terminal, await follow(ops.stackStatus({ stack }), () => undefined));
@@ -136,7 +131,7 @@ async function printBuild(context: Context, stack: string, request: CommitReques
   timer.cancel();
 }
 
-async function approve(context: Context, stack: string, commit: string, flags: GrantFlags & Pick<GitFlags, 'wait'>): Promise<number> {
+async function approve(context: Context, stack: string, commit: string, flags: GrantFlags): Promise<number> {
   const { terminal } = progressContext(context);
   const approved = await withConsent(context, { ...flags, isStored: true }, (consent) =>
     followCompose(terminal, context.ops.approveCommit({ stack, commit, ...consent }), consent.confirmed !== undefined),
@@ -144,7 +139,7 @@ async function approve(context: Context, stack: string, commit: string, flags: G
   if (!approved) return exitCodes.invalid;
   const { written, ...request } = approved;
   const code = exitCodeOf(written);
-  return code === exitCodes.done ? showCommit(context, stack, request, { ...flags, allowHostAccess: false }) : code;
+  return code === exitCodes.done ? showCommit(context, stack, request) : code;
 }
 
 /** Adds these commands below `stack`. */
@@ -162,7 +157,7 @@ export function addFollowingCommands(stacks: Command): void {
     .addOption(waitFlag())
     .run(async (context, stack, { wait }) => {
       const request = await context.ops.resumeStack({ stack });
-      if (wait !== undefined) return showCommit(context, stack, request, { allowHostAccess: false, wait });
+      if (wait !== undefined) return showCommit(context, stack, request, wait);
       return printText(
         context,
         request,

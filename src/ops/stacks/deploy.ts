@@ -128,7 +128,7 @@ interface Converted {
 /** Converts the files with what exists on the nodes. `services`: those that the stack has. `others`: all other services. */
 async function* convertForNodes(
   context: StackContext,
-  { bundle, dataOn, ignoreDataOn, prune, stack, takeOver }: DeployInput,
+  { bundle, dataOn, ignoreDataOn, origin, prune, stack, takeOver }: DeployInput,
   { clusterVariables, isKept }: { clusterVariables: Record<string, string>; isKept: boolean },
   services: readonly Service[],
   others: readonly Service[],
@@ -136,6 +136,7 @@ async function* convertForNodes(
   let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
   let ofData: LeftFacts | undefined;
   let old: OldProject | undefined;
+  const isCommit = origin?.type === 'commit';
   const last = await readLastTakeover(context, stack);
   const done = services.length > 0 && last.record?.phase === 'running' ? last.record : undefined;
   const converted = yield* convertRecords(context, { bundle, stack, clusterVariables }, services, async function* (first) {
@@ -147,7 +148,7 @@ async function* convertForNodes(
     ofData = { ...facts, declared: new Map(desired.map((one) => [one.name, pathsOf(one)])), inactive: first.inactive };
     checkNamedNodes(facts);
     old = yield* findOldProject(context, facts, { isAsked: takeOver !== undefined, last });
-    const existing = old ? { warnings: [], ...decideOldData(facts, old) } : await findExisting(context, facts);
+    const existing = old ? { warnings: [], ...decideOldData(facts, old) } : await findExisting(context, facts, isCommit);
     const { desired: confined, notes, places, taken, warnings } = existing;
     for (const message of warnings) yield { type: 'warning', message };
     for (const message of notes) yield { type: 'note', message };
@@ -157,7 +158,7 @@ async function* convertForNodes(
     }
     const attached = yield* findAttachments(context, { ...facts, desired: confined, named: first.namedNetworks, replacedOn: old?.node });
     const pinned = confined.map((one) => withAttachment(one, attached.get(one.name)));
-    placed = yield* placePaths(context, relative, { ...facts, desired: pinned }, places);
+    placed = yield* placePaths(context, relative, { ...facts, desired: pinned, isCommit }, places);
     return { places: placed.places, taken, attached, ...(old && { built: new Set(first.builds.map(({ image }) => image)) }) };
   });
   if (old) converted.services = await withOldImages(context, { bundle, stack }, old, converted);
@@ -310,7 +311,7 @@ export async function* deployBundle(
   const mounted = recordsIn(plan.present.services).flatMap(({ run }) => run?.volumes?.map(({ source }) => source) ?? []);
   for (const { name } of placed.transfers.filter(({ archive }) => archive.bytes === 0 && !mounted.includes(archive.volume)))
     yield { type: 'warning', message: `${name} was too large to keep. An instance waits if its node no longer has these files` };
-  yield* sendDirectories(context, placed.transfers);
+  yield* sendDirectories(context, placed.transfers, input.origin?.type === 'commit');
   const files = { content: await contentOf(context, input, plan), variables, source: input.source, backup: converted.backup };
   const claim = {
     read,

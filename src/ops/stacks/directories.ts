@@ -12,7 +12,7 @@ import { type AgentsContext, withAgents } from '#ops/core/agents.ts';
 import type { GrantChange } from '#ops/write/grants.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { listKind } from '#ops/store/read.ts';
+import { listKind, readOne } from '#ops/store/read.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { listed } from '#model/core/phrases.ts';
@@ -20,6 +20,7 @@ import { isWithin } from '#model/core/path.ts';
 import { decidePlace, newlyGranted, nodesFor, type Place, type PlaceFacts, type RelativePath, withContent } from '#plan/stacks/paths.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { recordsIn } from '#plan/core/entries.ts';
+import { isTurnedOff } from './existing.ts';
 import { archiveOf } from './text-archives.ts';
 
 /** The directories and files of the machine with the compose files, by absolute path. */
@@ -88,8 +89,13 @@ export async function readArchives(
   for (const { archive, path } of transfers.toSorted((a, b) => a.archive.bytes - b.archive.bytes)) {
     if (archive.bytes === 0 || (left -= archive.bytes) < 0) continue;
     const read = async (): Promise<Buffer> => {
-      let bytes = Buffer.alloc(0);
-      for await (const chunk of directories.read(path)) if ((bytes = Buffer.concat([bytes, chunk])).length > archive.bytes) break;
+      const bytes = Buffer.alloc(archive.bytes);
+      let at = 0;
+      for await (const chunk of directories.read(path)) {
+        // Throws if there is more than was measured.
+        bytes.set(chunk, at);
+        at += chunk.length;
+      }
       return bytes;
     };
     const bytes = await read().catch(() => undefined);
@@ -118,7 +124,7 @@ const nodesAtOnce = 8;
 export async function* placePaths(
   context: StackContext,
   relative: readonly RelativePath[],
-  facts: PlaceFacts,
+  facts: PlaceFacts & { isCommit?: boolean },
   found: ReadonlyMap<string, Place>,
 ): AsyncGenerator<MessageEvent, Placed> {
   const placed: Placed = { places: new Map(found), transfers: [], unsent: new Map() };
@@ -142,12 +148,17 @@ export async function* placePaths(
     if (local && isCurrent) placed.transfers.push({ name, path, archive: { volume: place.source, ...local }, nodes: nodesFor(one, facts) });
     const where = state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
     const filled = one.isWritten ? ', filled once from this machine; later local changes are not sent' : ', filled from this machine';
-    if (state === 'new') yield { type: 'note', message: `${name} is ${where}${local ? filled : ', which starts empty'}` };
+    if (facts.isCommit) {
+      const next = 'For files that commits update, mount a path with another name, and add :ro';
+      if (one.kind !== undefined && (state === 'new' ? one.isWritten : !isCurrent))
+        yield { type: 'warning', message: `${name} is ${where}, which keeps the files of its first deployment. ${next}` };
+    } else if (state === 'new') yield { type: 'note', message: `${name} is ${where}${local ? filled : ', which starts empty'}` };
     else if (one.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
       yield { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
   }
   const names = listed(copied.map(({ name }) => name));
-  if (copied.length > 0) yield { type: 'note', message: `Containers get a copy of ${names}; after an edit, deploy again` };
+  if (copied.length > 0 && !facts.isCommit)
+    yield { type: 'note', message: `Containers get a copy of ${names}; after an edit, deploy again` };
   yield* warnOfNested(
     relative.filter((one) => !copied.includes(one)),
     placed.places,
@@ -214,19 +225,30 @@ function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<st
   }
 }
 
-/** Sends the archives to their nodes. A node that gets none causes a warning: only instances there wait for it. */
-export async function* sendDirectories(context: StackContext, transfers: readonly Transfer[]): AsyncGenerator<MessageEvent> {
+/**
+ * Sends the archives to their nodes. A node that gets none causes a warning: only instances there wait for it. For a commit, which no
+ * user deploys again, a running node that may accept it later causes `api_unreachable`.
+ */
+export async function* sendDirectories(
+  context: StackContext,
+  transfers: readonly Transfer[],
+  isCommit = false,
+): AsyncGenerator<MessageEvent> {
   for (const { archive, name, nodes, path } of transfers.filter((one) => one.archive.bytes > 0)) {
     const problems = await withAgents(context, async (agents) => {
-      const found: string[] = [];
+      const found = new Map<string, PhotonError>();
       const send = (node: string) => () =>
         agents
           .sendArchive(node, archive, () => context.directories.read(path), context.signal)
-          .catch((thrown: unknown) => void found.push(`${node}: ${asPhotonError(thrown).message}`));
+          .catch((thrown: unknown) => void found.set(node, asPhotonError(thrown)));
       await new PQueue({ concurrency: nodesAtOnce }).addAll(nodes.map(send));
-      return found.sort();
+      return [...found].sort(([a], [b]) => (a < b ? -1 : 1));
     });
-    for (const problem of problems)
-      yield { type: 'warning', message: `could not send ${name} to ${problem}. An instance there waits until you deploy again` };
+    for (const [node, error] of problems) {
+      const problem = `could not send ${name} to ${node}: ${error.message}`;
+      if (isCommit && !isTurnedOff(error) && (await readOne(context, 'liveness', [node])))
+        throw new PhotonError('api_unreachable', problem);
+      yield { type: 'warning', message: `${problem}. An instance there waits until you deploy again` };
+    }
   }
 }

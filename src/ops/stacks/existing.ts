@@ -1,7 +1,7 @@
 // Asks the nodes for data that the services of a stack already have there, as from Docker Compose.
 // Guarantees: writes no record. A user who may not grant learns only whether a node has a project with the name of the stack.
 import { driverOfRun } from '#model/core/drivers.ts';
-import type { PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { type Agents, type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
@@ -17,8 +17,16 @@ export function checkNamedNodes({ dataOn = [], ignoreDataOn = [], nodes }: Exist
   if (unknown !== undefined) throw refusal(`there is no node ${unknown}`, 'List the nodes: photoncloud-ctl get nodes');
 }
 
-/** Returns the data that the services get. Throws `invalid_argument` as `warningsFor` and `decideExisting`. */
-export async function findExisting(context: AgentsContext, facts: ExistingFacts): Promise<Existing & { warnings: string[] }> {
+/**
+ * Returns the data that the services get. Throws as `warningsFor` and `decideExisting`. A commit gets no data of a node, even if an
+ * operator approves it: it chooses the names to search for.
+ */
+export async function findExisting(
+  context: AgentsContext,
+  given: ExistingFacts,
+  isCommit = false,
+): Promise<Existing & { warnings: string[] }> {
+  const facts = { ...given, mayGrant: given.mayGrant && !isCommit };
   const { dataOn = [], desired, ignoreDataOn = [], mayGrant, project, stack } = facts;
   const search = searchFor(facts);
   const { services, sources } = search;
@@ -29,17 +37,19 @@ export async function findExisting(context: AgentsContext, facts: ExistingFacts)
   if (mayGrant) {
     const query = { sources, projects: [stack, project.name], directory: project.directory };
     const { answers, errors } = await askAll(context, nodes, (agents, id, signal) => agents.findData(id, query, signal));
-    return { warnings: warningsFor(errors, search, facts), ...decideExisting(facts, answers) };
+    return { warnings: warningsFor(errors, search, facts, isCommit), ...decideExisting(facts, answers) };
   }
   const asked = desired.some((service) => hasRun(service, facts)) ? [] : nodes;
   const { answers, errors } = await askAll(context, asked, (agents, id, signal) => agents.hasProject(id, stack, signal));
   const found = nodes.filter(({ node_id: id }) => answers.get(id));
   if (found.length === 0 && dataOn.length > 0)
     throw refusal('only an operator can give a stack the data of a node', 'Ask an operator to deploy the stack, or leave out --data-on');
-  if (found.length === 0) return { warnings: warningsFor(errors, search, facts), ...decideExisting(facts, new Map()) };
+  if (found.length === 0) return { warnings: warningsFor(errors, search, facts, isCommit), ...decideExisting(facts, new Map()) };
   throw refusal(
     `Docker Compose has data of a project ${stack} on ${found.map(({ node_id: id }) => id).join(', ')}, which only an operator can grant`,
-    `Ask an operator to deploy the stack. To deploy without that data, choose another name for the stack; or rename its volumes, and add ${ignoring(found)}`,
+    isCommit
+      ? 'An operator deploys the stack once from local files, and then with --from and --prune. To deploy without that data, choose another name for the stack'
+      : `Ask an operator to deploy the stack. To deploy without that data, choose another name for the stack; or rename its volumes, and add ${ignoring(found)}`,
   );
 }
 
@@ -61,11 +71,15 @@ export function isTurnedOff(error: PhotonError | undefined): boolean {
   return error?.code === 'policy_refused' || error?.code === 'unsupported';
 }
 
-/** Returns a warning for each node without an answer. Throws `invalid_argument` if the answer is needed, and the node can give it later. */
+/**
+ * Returns a warning for each node without an answer. If the answer is needed, and the node can give it later, it throws
+ * `invalid_argument`; for a commit `api_unreachable`, so that it is retried.
+ */
 function warningsFor(
   errors: ReadonlyMap<string, PhotonError>,
   { needed, relevant }: ReturnType<typeof searchFor>,
   { dataOn = [], nodes }: ExistingFacts,
+  isCommit: boolean,
 ): string[] {
   const describe = (...ids: string[]): string =>
     `could not ask ${ids.join(', ')} for existing data of the stack: ${errors.get(ids[0] ?? '')?.message}`;
@@ -76,8 +90,11 @@ function warningsFor(
   );
   if (silent.length === 0)
     return failed.map(({ node_id: id }) => escapeInvisible(`${describe(id)}. The deployment continues without its answer`));
+  const problem = describe(...silent.map(({ node_id: id }) => id));
+  if (isCommit)
+    throw new PhotonError('api_unreachable', escapeInvisible(problem), { next: 'Start the node, or exclude it with deploy.placement' });
   throw refusal(
-    describe(...silent.map(({ node_id: id }) => id)),
+    problem,
     `Deploy again when the node responds. If it has no such data, add ${ignoring(silent)}, or exclude it with deploy.placement`,
   );
 }

@@ -7,7 +7,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { gitSecret, gitSecretKinds, type SecretId } from '#model/secrets/secrets.ts';
-import { parseGitUrl, webhookPath } from '#model/stacks/git.ts';
+import { isCommitId, parseGitUrl, webhookPath } from '#model/stacks/git.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -210,28 +210,36 @@ export async function stackWebhook(context: SecretsContext, { rotate, stack }: {
 }
 
 /**
- * Deploys the commit that waits for host access, and grants it. `commit`: its id, or at least 7 of its first digits. Throws `conflict` if
- * another commit waits, or none, and as `deployStack`.
+ * Deploys the commit that waits for host access, and grants it. `commit`: its whole id, because a pusher can make two commits with the
+ * same prefix. Throws `invalid_argument` for a prefix, `conflict` if another commit waits, or none, and as `deployStack`.
  * @role operator, changes
  */
 export async function* approveCommit(
   context: StackContext,
   { commit, stack, ...consent }: { stack: string; commit: string } & Consent,
 ): AsyncGenerator<StackEvent, CommitRequest & { written: Written[] }> {
+  if (!isCommitId(commit))
+    throw new PhotonError(
+      'invalid_argument',
+      'an approval needs the whole id of the commit: another commit may begin with the same digits',
+      {
+        next: 'Give the id of the commit that you have reviewed, as git rev-parse prints it',
+      },
+    );
   const { modRevision, record } = await readValid(context, 'stack', [stack]);
   const git = gitOf(stack, record);
   const attempt = (await readRecord(context, 'stack-status', [stack]))?.attempt;
   // The controller has checked exactly these settings and variables against the rights of a deployer.
   const isWaiting = attempt?.state === 'needs_grant' && attempt.stack_revision === modRevision;
-  if (!isWaiting || commit.length < 7 || !attempt.commit.startsWith(commit))
-    throw new PhotonError('conflict', `${isWaiting ? `commit ${shortCommit(attempt.commit)}` : 'no commit'} waits for a grant now`, {
+  if (!isWaiting || commit !== attempt.commit)
+    throw new PhotonError('conflict', `${isWaiting ? `commit ${attempt.commit}` : 'no commit'} waits for a grant now`, {
       where: `stack ${stack}`,
       next: `See: photoncloud-ctl stack status ${stack}`,
     });
   const [remote, variables] = [await remoteOf(context, stack, git), await readVariables(context, record)];
-  const written = yield* deployCommit(context, { ...consent, record, git, remote, variables, commit: attempt.commit });
+  const written = yield* deployCommit(context, { ...consent, record, git, remote, variables, commit });
   // The controller waits for the services, and rolls back if they fail.
-  return { request: git.request, commit: attempt.commit, written };
+  return { request: git.request, commit, written };
 }
 
 /**

@@ -12,6 +12,7 @@ import { isComplete, type Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { imagesAfter, rollbackTarget } from '#plan/stacks/deployments.ts';
+import { followerOf } from '#plan/stacks/following.ts';
 import { refuseChanged, refuseOthers } from './claim.ts';
 import { deployBundle, type DeployInput, type Kept } from './deploy.ts';
 import { keptDirectories } from './directories.ts';
@@ -156,7 +157,9 @@ export async function* rollbackStack(context: RedeployContext, { to, ...input }:
   const stored = await readVariables(context, record);
   // Those that its files do not use stay.
   const { usedVariables } = await parse(context, 'compose', bundle, { stack, clusterVariables: { ...stored, ...variables } });
-  const setVariables = Object.fromEntries(usedVariables.map((name) => [name, (ownField(variables, name) as string | undefined) ?? null]));
+  // The rollback of a failed commit must not undo what a user has set meanwhile.
+  const names = context.operator === followerOf(stack) ? [] : usedVariables;
+  const setVariables = Object.fromEntries(names.map((name) => [name, (ownField(variables, name) as string | undefined) ?? null]));
   const basedOn = input.basedOn ?? deployments[0]?.number;
   const origin = { type: 'rollback', to: restored, ...(deployment.origin.commit && { commit: deployment.origin.commit }) } as const;
   const ofTemplate = source && !Object.hasOwn(record.source ?? {}, 'git') && { source };

@@ -61,6 +61,8 @@ const answerMs = 900_000;
 /** Each level of `include` and `extends` takes one round. */
 const mostRounds = 20;
 const mostImages = 100;
+/** An agent fills its messages. Each costs memory, however short it is. */
+const mostMessages = 64;
 
 /**
  * Returns the builder for a stack, or for catalogues: the same one while it lives, so that its caches are used, and one that can build
@@ -185,7 +187,7 @@ export class Repository {
 
   async #ask(question: GitQuestion): Promise<Record<string, unknown>> {
     const chunks: Uint8Array[] = [];
-    for await (const chunk of this.#stream(question, 2 * mostContent)) chunks.push(chunk);
+    for await (const chunk of this.#stream(question, 2 * mostContent)) if (chunks.push(chunk) > mostMessages) throw this.#invalid();
     const answer = parseJsonObject(Buffer.concat(chunks).toString());
     if (!answer) throw this.#invalid();
     return answer;

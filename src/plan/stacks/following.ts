@@ -59,9 +59,19 @@ export function advanced(before: CommitAttempt | undefined, step: Omit<CommitAtt
 /** Returns the deployment to restore after a failed commit; undefined if there is none, or if no commit was deployed after it. */
 export function restoreTargetOf({ deployments = [] }: Stack, { restore_to: confirmed }: StackStatus): number | undefined {
   if (confirmed === undefined) return undefined;
-  const whole = deployments.filter(({ state }) => state !== 'writing' && state !== 'incomplete');
-  const target = whole.find(({ number, origin }) => number <= confirmed || origin.type !== 'commit');
+  const isOfCommit = (at: number): boolean => {
+    const files = deployments.slice(at).find(({ origin }) => !keepsFiles(origin));
+    return files?.origin.type === 'commit' && files.number > confirmed;
+  };
+  const target = deployments.find(({ state }, at) => state !== 'writing' && state !== 'incomplete' && !isOfCommit(at));
   return target === deployments[0] ? undefined : target?.number;
+}
+
+const keepsFiles = ({ type }: Deployment['origin']): boolean => type === 'variables' || type === 'pull';
+
+/** Returns the deployments after the last one that is known to have become ready. */
+export function unconfirmedOf({ record: { deployments = [] }, status }: Followed): Deployment[] {
+  return deployments.filter(({ number }) => number > (status?.restore_to ?? Infinity));
 }
 
 /** Returns the trouble after one more failure. The text may differ each time, so it stays unless the code or the severity changes. */
@@ -98,7 +108,7 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
   const { attempt, poll } = status ?? {};
   if (attempt?.request !== request) return ofTrouble(poll);
   const { message: problem = '', retry, since, state } = attempt;
-  const details = { stack, commit: shortCommit(attempt.commit), problem };
+  const details = { stack, commit: attempt.commit, problem };
   const code = state === 'needs_grant' ? 'commit_needs_grant' : state === 'failed' || state === 'restoring' ? 'commit_failed' : undefined;
   return [...(code ? [{ ...explain(code, details), since }] : []), ...ofTrouble(poll), ...ofTrouble(retry)];
 }
@@ -110,7 +120,7 @@ export function describeDeployed({ deployments = [] }: Stack): string {
   let base: Deployment | undefined = latest;
   for (const one of deployments) {
     const { to, type } = one.origin;
-    if (one === base && (type === 'rollback' || type === 'variables' || type === 'pull'))
+    if (one === base && (type === 'rollback' || keepsFiles(one.origin)))
       base = deployments.find(({ number }) => number === (to ?? one.number - 1));
   }
   const { commit, subject = '', type } = base?.origin ?? latest.origin;

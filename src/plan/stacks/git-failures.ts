@@ -4,8 +4,8 @@ import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { GitUrl } from '#model/stacks/git.ts';
 
-/** For one run of git. */
-export const gitLimits = { ms: 600_000, memoryBytes: 2 ** 29, packBytes: 2 ** 29, outputBytes: 2 ** 24 };
+/** For one run of git. A fetch begins only with `freeBytes` of disk. */
+export const gitLimits = { ms: 600_000, memoryBytes: 2 ** 29, packBytes: 2 ** 29, outputBytes: 2 ** 24, freeBytes: 2 ** 31 };
 
 interface EndedGit {
   code: number | null;

@@ -63,7 +63,7 @@ export async function resolveRef(remote: GitRemote, signal: AbortSignal, ref = '
   const names = isNamed ? candidates.filter((name) => short === ref || name.startsWith(ref)) : ['HEAD'];
   const script = `git ls-remote ${isNamed ? '--heads --tags' : '--symref'} -- "$@"`;
   const listed = await askServer(remote, { script, args: names, signal });
-  if (isCommitId(ref)) return { ref, commit: ref };
+  if (ref !== 'HEAD' && !isNamed) return { ref, commit: ref };
   const rows = listed.split('\n').map((line) => line.split('\t'));
   const commit = names.flatMap((name) => rows.filter((row) => row[1] === name).map(([id]) => id)).find(isCommitId);
   const head = /^ref: refs\/heads\/(.+)\tHEAD$/m.exec(listed)?.[1];

@@ -136,7 +136,7 @@ async function bed(t: TestContext, controllers = 1) {
     status,
     until,
     /** Connects the stack, and deploys `web:1`. */
-    async open() {
+    open: async () => {
       const commit = git.push(url, composeOf('web:1'), { subject: 'Open the shop' });
       const { result } = await connect();
       await lead();
@@ -144,7 +144,7 @@ async function bed(t: TestContext, controllers = 1) {
       return { ...result, commit };
     },
     /** Waits until two more polls have begun. */
-    async polled(): Promise<void> {
+    polled: async (): Promise<void> => {
       const count = () => git.requests.filter(({ type }) => type === 'resolve').length;
       const enough = count() + 2;
       await until(() => count() >= enough);

@@ -63,12 +63,12 @@ export async function resolveRef(remote: GitRemote, signal: AbortSignal, ref = '
   const names = isNamed ? candidates.filter((name) => short === ref || name.startsWith(ref)) : ['HEAD'];
   const script = `git ls-remote ${isNamed ? '--heads --tags' : '--symref'} -- "$@"`;
   const listed = await askServer(remote, { script, args: names, signal });
-  if (ref !== 'HEAD' && !isNamed) return { ref, commit: ref };
+  if (isCommitId(ref)) return { ref, commit: ref };
   const rows = listed.split('\n').map((line) => line.split('\t'));
   const commit = names.flatMap((name) => rows.filter((row) => row[1] === name).map(([id]) => id)).find(isCommitId);
   const head = /^ref: refs\/heads\/(.+)\tHEAD$/m.exec(listed)?.[1];
   if (commit !== undefined) return { ref: isRef(head) ? head : ref, commit };
-  if (isNamed) throw new PhotonError('not_found', `the repository has no branch or tag ${ref}`);
+  if (isNamed) throw new PhotonError('not_found', `the repository has no branch or tag ${short}`);
   throw new PhotonError('not_found', 'the repository has no default branch', { next: 'Push a commit, or name a branch with --ref' });
 }
 

@@ -387,6 +387,22 @@ test('host access waits for an operator, who approves exactly the commit that wa
   assert.equal((await push(pinned, 'privileged: true\n    command: [evil]')).state, 'needs_grant');
 });
 
+test('an approval gives a commit no data of the Compose project that it names', async (t) => {
+  const { admin, agents, api, open, push } = await bed(t);
+  await open();
+  await api.put(keyOf('demo', 'node', 'n1'), { ...(await readRecord(api, 'node', ['n1'])), last_heartbeat: '2026-12-01T00:00:00Z' });
+  const uses = [{ container: 'bank-web-1', project: 'bank', service: 'web', target: '/data' }];
+  Object.assign(agents.nodes['n1'] ?? {}, { foreign: [{ source: 'bank_db', is_empty: false, writers: [], uses }] });
+  const searches = t.mock.method(agents, 'findData');
+  const { commit } = await push(
+    `web@sha256:${'a'.repeat(64)}`,
+    'cap_add: [NET_ADMIN]\n    volumes: [db:/data]\nname: bank\nvolumes: { db: {} }',
+  );
+  const asked = await collect(ops.approveCommit(admin, { stack, commit })).catch((thrown: unknown) => thrown);
+  assert.ok(asked instanceof GrantNeeded, String(asked));
+  assert.doesNotMatch(JSON.stringify([asked.requests, searches.mock.calls.map((call) => call.arguments[1])]), /bank/);
+});
+
 test('if an approved commit fails, and its rollback needs a grant, the problem names the deployment for the operator', async (t) => {
   const { admin, attemptOf, open, push } = await bed(t);
   await open();

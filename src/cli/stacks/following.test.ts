@@ -66,7 +66,7 @@ test('the token comes from stdin, or from a prompt after a refusal', async () =>
 
 test('an option that would be ignored is refused, and nothing is written', async () => {
   const { context, source } = await bed();
-  for (const flag of ['--dry-run', '--build'])
+  for (const flag of ['--dry-run', '--build', '--allow-host-access'])
     assert.equal(await ctl(context, ...from, flag).catch((error: { exitCode: number }) => error.exitCode && 2), 2);
   await assert.rejects(ctl(context, 'stack', 'deploy', 'shop', '--ref', 'main'), /--ref needs --from/);
   await assert.rejects(ctl(context, ...from, '--new-key'), { code: 'invalid_argument' });

@@ -72,13 +72,16 @@ function resolvePath(directory: string, path: string, home: () => string): strin
   return normalizePath(whole);
 }
 
-/** Converts the files once, and keeps what the conversion reads. `images`: those that need an entry in `image_volumes`. The bundle does not get the `clusterVariables`. */
+/**
+ * Converts the files once, and keeps what the conversion reads. The bundle does not get the `clusterVariables`. `images`: those that need an
+ * entry in `image_volumes`. `taken`: describes all that a deployment would take from the machine, even if a key is refused.
+ */
 export function packBundle(
   request: Pick<ComposeBundle, 'names' | 'directory' | 'env_files' | 'profiles'>,
   machine: ComposeMachine,
   stack: string | undefined,
   clusterVariables: Readonly<Record<string, string>> = {},
-): { bundle: ComposeBundle; images: string[]; builds: ImageBuild[] } {
+): { bundle: ComposeBundle; images: string[]; builds: ImageBuild[]; taken: string[] } {
   const bundle: ComposeBundle = { ...request, variables: {}, files: {} };
   const variables = new Map<string, string>();
   const get = (name: string): string | undefined => {
@@ -106,7 +109,14 @@ export function packBundle(
     ...(stack !== undefined && { stack }),
   });
   bundle.variables = Object.fromEntries(variables);
-  return { bundle, images: imagesOf(conversion), builds: conversion.builds };
+  const { builds, relative } = conversion;
+  const taken = [
+    ...Object.entries(bundle.files).flatMap(([path, { base64, text }]) => ((base64 ?? text) === undefined ? [] : `the file ${path}`)),
+    ...relative.flatMap(({ kind, path }) => (kind === undefined ? [] : `the ${kind === 'file' ? kind : 'directory'} ${path}`)),
+    ...[...variables.keys()].map((name) => `the environment variable ${name}`),
+    ...builds.flatMap(({ args }) => args.flatMap((one) => (/^--(build-arg|label|platform|tag|target)=/.test(one) ? [] : `${one} for a build`))),
+  ];
+  return { bundle, images: imagesOf(conversion), builds: hasRefusedKey(conversion) ? [] : builds, taken: [...new Set(taken)] };
 }
 
 /** Returns the images of all services, each once. */

@@ -126,13 +126,14 @@ export function convertCompose(input: ComposeInput): Conversion {
     namedNetworks,
     inactive,
     relative,
+    builds,
     findings,
     usedVariables: [...cluster.used].sort(),
     sources: [...loader.sources],
     backup,
   };
-  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], builds: [], secrets: [], traefik: new Map() };
-  return { ...known, services, builds, secrets: [...(project?.secrets.values() ?? [])], traefik: traefikRoutesOf(drafts) };
+  if (findings.some(({ effect }) => effect === 'refused')) return { ...known, services: [], secrets: [], traefik: new Map() };
+  return { ...known, services, secrets: [...(project?.secrets.values() ?? [])], traefik: traefikRoutesOf(drafts) };
 }
 
 function loadProject(

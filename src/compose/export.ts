@@ -1,8 +1,10 @@
 // Turns a bundle into a directory in which `docker compose up` needs no flag and no variable of the shell.
-// Guarantees: only `.env` differs from the files of the bundle, and keeps its lines. Each path is relative, and has no `..`.
+// Guarantees: has only files that the compose files read or mount. Only `.env` differs from the files of the bundle, and keeps its lines.
+// Each path is relative, and has no `..`.
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
-import { type ComposeBundle, composeInputOf, convertPacked, usualFiles } from './bundle.ts';
+import { type ComposeBundle, composeInputOf, convertPacked, packBundle, usualFiles } from './bundle.ts';
 import { parseEnvFile } from './file/env-file.ts';
+import { bytesOfFile } from './secrets.ts';
 
 /** A bundle, and the variables of the cluster with which it was deployed. */
 export interface DeployedBundle {
@@ -22,19 +24,26 @@ export interface ExportedProject {
   warnings: string[];
 }
 
-export function exportBundle(stack: string, { bundle, variables }: DeployedBundle): ExportedProject {
-  const built = new Set(Object.keys(bundle.built ?? {}));
-  const { builds, project, relative } = convertPacked(bundle, { stack, built, isDeployment: true, clusterVariables: variables });
+export function exportBundle(stack: string, { bundle: whole, variables }: DeployedBundle): ExportedProject {
+  const built = new Set(Object.keys(whole.built ?? {}));
+  const { builds, project, relative } = convertPacked(whole, { stack, built, isDeployment: true, clusterVariables: variables });
   const { directory } = project;
-  const files = new Map(
-    Object.entries(bundle.files).flatMap(([path, { base64, mode = '0644', text }]) => {
-      const content = base64 ?? (text === undefined ? undefined : Buffer.from(text).toString('base64'));
-      return content === undefined ? [] : [[normalizePath(path), { base64: content, mode }] as const];
-    }),
+  const { files: given, variables: ofShell } = composeInputOf(whole);
+  const read = packBundle(whole, { home: whole.home ?? '/', variables: ofShell, read: given.read }, stack, variables).bundle.files;
+  const isMounted = (path: string): boolean => relative.some((one) => isWithin(normalizePath(path), one.path));
+  const { used = [], unused = [] } = Object.groupBy(
+    Object.entries(whole.files).filter(([, file]) => bytesOfFile(file)),
+    ([path]) => (bytesOfFile(read[path] ?? { kind: 'other' }) || isMounted(path) ? 'used' : 'unused'),
   );
-  const env = envFileOf({ bundle, variables }, directory);
+  const bundle = { ...whole, files: Object.fromEntries(used) };
+  const files = new Map(
+    used.map(([path, file]) => [normalizePath(path), { base64: bytesOfFile(file)?.toString('base64') ?? '', mode: file.mode ?? '0644' }]),
+  );
+  const env = envFileOf({ bundle, variables }, directory, isMounted(directory));
   if (env !== undefined) files.set(normalizePath(`${directory}/.env`), { base64: Buffer.from(env).toString('base64'), mode: '0600' });
-  const archives = Object.entries(bundle.archives ?? {}).map(([path, base64]) => ({ path: normalizePath(path), base64 }));
+  const archives = Object.entries(bundle.archives ?? {}).flatMap(([path, base64]) =>
+    isMounted(path) ? { path: normalizePath(path), base64 } : [],
+  );
   const kept = [...files.keys(), ...archives.map(({ path }) => path)];
   let root = directory;
   for (const path of [...kept, ...relative.map((one) => one.path)]) while (!isWithin(path, root)) root = normalizePath(`${root}/..`);
@@ -46,6 +55,10 @@ export function exportBundle(stack: string, { bundle, variables }: DeployedBundl
     archives: archives.map(({ base64, path }) => ({ path: relativePath(root, path), base64 })),
     warnings: [
       ...lacking.map(({ name }) => `The export lacks ${name}, which is data, large, or a path of a node; ${volumes}`),
+      ...relative
+        .filter((one) => one.isWritten && one.kind !== undefined && !lacking.includes(one))
+        .map(({ name }) => `The export has ${name} as it was first sent, and lacks what containers have written since; ${volumes}`),
+      ...unused.map(([path]) => `The export lacks ${relativePath(directory, normalizePath(path))}, which no compose file uses`),
       ...builds.map(({ image }) => `The export lacks the build context of ${image}`),
       ...(root === directory
         ? []
@@ -57,7 +70,7 @@ export function exportBundle(stack: string, { bundle, variables }: DeployedBundl
 const ignore = (): void => undefined;
 
 /** Returns `.env` with all that the deployment got from the cluster, the shell and flags; undefined if it needs no change. */
-function envFileOf({ bundle, variables }: DeployedBundle, directory: string): string | undefined {
+function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isMounted: boolean): string | undefined {
   const { files } = composeInputOf(bundle);
   const textOf = (from: string, name: string): string => files.read(files.resolve(from, name))?.text ?? '';
   const parse = (text: string, known: ReadonlyMap<string, string>) =>
@@ -67,7 +80,8 @@ function envFileOf({ bundle, variables }: DeployedBundle, directory: string): st
   const texts = bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [own];
   const values = new Map([...texts.flatMap((text) => [...parse(text, given)]), ...given]);
   const names = bundle.names.map((name) => relativePath(directory, files.resolve(bundle.directory, name))).join(':');
-  const usual = usualFiles((name) => textOf(directory, name) !== '')?.join(':');
+  // A mounted directory may have other compose files.
+  const usual = isMounted ? undefined : usualFiles((name) => textOf(directory, name) !== '')?.join(':');
   if (names !== (values.get('COMPOSE_FILE') ?? usual)) values.set('COMPOSE_FILE', names);
   const profiles = [...bundle.profiles, values.get('COMPOSE_PROFILES') ?? ''].filter(Boolean).join();
   if (profiles !== '') values.set('COMPOSE_PROFILES', profiles);

@@ -116,20 +116,20 @@ export const configs: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) 
 
 export const secrets: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) => secretOf(item, scope)));
 
-/** Returns the variables in a value whose names suggest a password, each with its place. */
-function secretVariablesIn(part: Part | undefined): [name: string, at: Part][] {
+/** Returns the variables in a value that are set in the cluster, or whose names suggest a password, each with its place. */
+function secretVariablesIn(part: Part | undefined, ofCluster: ReadonlySet<string>): [name: string, at: Part][] {
   if (!part) return [];
-  const names = (part.variables ?? []).filter((name) => /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name));
+  const names = (part.variables ?? []).filter((name) => ofCluster.has(name) || /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name));
   const own = names.filter((name) => !/_(FILE|DIR|PATH)$/i.test(name)).map((name): [string, Part] => [name, part]);
   return typeof part.value === 'object'
-    ? [...fieldsOf(part).values(), ...itemsOf(part).filter((one) => one !== part)].flatMap(secretVariablesIn)
+    ? [...fieldsOf(part).values(), ...itemsOf(part).filter((one) => one !== part)].flatMap((one) => secretVariablesIn(one, ofCluster))
     : own;
 }
 
 /** Warns of passwords in keys that stay readable in the record. */
-export function reportReadable({ keys, report }: Scope): void {
+export function reportReadable({ keys, project, report }: Scope): void {
   for (const key of ['entrypoint', 'command', 'healthcheck', 'post_start', 'labels', 'deploy'])
-    for (const [name, at] of secretVariablesIn(keys.get(key))) {
+    for (const [name, at] of secretVariablesIn(keys.get(key), project.cluster.used)) {
       const instead = key === 'labels' || key === 'deploy' ? '' : `. To avoid that, set it in environment, and let a shell read $$${name}`;
       report('note', at, key, `every reader of the store sees the value of ${name}${instead}`);
     }

@@ -1,12 +1,12 @@
 // A compose file in containers, deployed as two stacks whose services call each other by the names in the file.
 import assert from 'node:assert/strict';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { Cluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, logIn } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { apply, eventually, startScene } from '#e2e/scenarios/support.ts';
+import { apply, docker, eventually, readyInstances, startScene } from '#e2e/scenarios/support.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import type { VolumeRow } from '#plan/explain/usage/volume-rows.ts';
 import { freePort } from '#e2e/harness/scratch.ts';
@@ -112,4 +112,52 @@ test('a volume is listed with its size, and its data is deleted after its stack,
     acts.map(({ reason, subject }) => [subject, reason]),
     [['volume blog_data on node-1', 'admin']],
   );
+});
+
+const notesFile = `
+services:
+  web:
+    image: ${benchImage}
+    command: [/busybox, sh, -c, 'echo first $$GREETING $$(/busybox cat /site/name) >/tmp/page && exec /busybox httpd -f -p 8080 -h /tmp']
+    environment: [GREETING]
+    expose: [8080]
+    tmpfs: [/tmp]
+    volumes: ['./site:/site:ro']
+    stop_grace_period: 1s
+`;
+
+test('a deployer of a stack who lacks its files sets a variable, edits, rolls back and exports it through the API', async (t) => {
+  const [from, out] = [join(cluster.scratch.dir, 'notes'), join(cluster.scratch.dir, 'exported')];
+  mkdirSync(join(from, 'site'), { recursive: true });
+  for (const [name, text] of Object.entries({ 'compose.yaml': notesFile, '.env': 'GREETING=local', 'site/name': 'notes' }))
+    writeFileSync(join(from, name), text);
+  const must = async (args: string[], input?: string): Promise<string> => {
+    const { code, stderr, stdout } = await cluster.ctl(args, input);
+    assert.equal(code, 0, stdout + stderr);
+    return stdout;
+  };
+  const pageOf = async (stack: string): Promise<string> => {
+    const [{ container_id: id = '' } = {}] = await readyInstances(cluster, `${stack}-web`, 1);
+    return (await docker(engine, 'exec', id, '/busybox', 'wget', '-q', '-O', '-', 'http://127.0.0.1:8080/page')).trim();
+  };
+  // An operator would mount the directory from this machine, which is the node.
+  const deployer = await logIn(cluster, 'deployer', '--stack=notes', '--stack=copy');
+  const stack = (args: string[], input?: string) => must([...deployer, 'stack', ...args], input);
+  await stack(['deploy', 'notes', '-f', join(from, 'compose.yaml'), '--wait=300s']);
+  rmSync(from, { recursive: true });
+  assert.equal(await pageOf('notes'), 'first local notes');
+  await stack(['set-env', 'notes', 'GREETING', '--wait=300s'], 'hello\n');
+  assert.equal(await pageOf('notes'), 'first hello notes');
+  t.mock.property(process, 'env', { ...process.env, VISUAL: 'sed -i s/first/second/', EDITOR: 'sed -i s/first/second/' });
+  await stack(['edit', 'notes', '--wait=300s']);
+  assert.equal(await pageOf('notes'), 'second hello notes');
+  await stack(['rollback', 'notes', '--wait=300s']);
+  assert.equal(await pageOf('notes'), 'first hello notes');
+  assert.match(
+    await stack(['history', 'notes']),
+    /\n4 .* deployer +written +rollback to 2 .*\n3 .* edit of compose.yaml .*\n2 .* variable GREETING .*\n1 .*\/notes +web\n$/,
+  );
+  await stack(['export', 'notes', out]);
+  await stack(['deploy', 'copy', '-f', join(out, 'compose.yaml'), '--wait=300s']);
+  assert.equal(await pageOf('copy'), 'first hello notes');
 });

@@ -5,15 +5,20 @@ import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 import type { ImageBuild } from '#compose/build.ts';
 import { type ComposeBundle, contentOf, packBundle, usualFiles } from '#compose/bundle.ts';
+import { parseEnvFile } from '#compose/file/env-file.ts';
+import type { Variables } from '#compose/file/interpolate.ts';
 import type { FoundFile } from '#compose/file/load.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { largestSecretBytes } from '#model/secrets/secrets.ts';
+import { visible } from '#platform/terminal.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { volumesIn } from '#registry/protocol.ts';
 import { askLocalDocker } from './local-directories.ts';
+import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
+import { confirm } from '#cli/output/host-access.ts';
 
 /** The options that name compose files, as Docker Compose has them. */
 export interface ComposeFlags {
@@ -45,7 +50,12 @@ function statOf(path: string): Stats | 'unreadable' | undefined {
   }
 }
 
-function composeFiles(named: string | undefined): string[] {
+const ignore = (): void => undefined;
+
+function composeFiles(variables: Variables, envFiles: readonly string[]): string[] {
+  const texts = (envFiles.length > 0 ? envFiles : ['.env']).map((name) => readLocal(name)?.text ?? '');
+  const ofFiles = new Map(texts.flatMap((text) => [...parseEnvFile(text, { variables, refuse: ignore, missing: ignore })]));
+  const named = variables.get('COMPOSE_FILE') ?? ofFiles.get('COMPOSE_FILE');
   const names = named ? named.split(':') : usualFiles((name) => readLocal(name) !== undefined);
   if (!names) throw new PhotonError('invalid_argument', 'there is no compose file in this directory', { next: 'Name one with -f' });
   return names;
@@ -58,9 +68,34 @@ export function packLocal(
   stack: string | undefined,
   clusterVariables?: Record<string, string>,
 ): ReturnType<typeof packBundle> {
-  const request = { names: file ?? composeFiles(env['COMPOSE_FILE']), directory: resolve('.'), env_files: envFile, profiles: profile };
   const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
+  const request = { names: file ?? composeFiles(variables, envFile), directory: resolve('.'), env_files: envFile, profiles: profile };
   return packBundle(request, { home: homedir(), variables, read: readLocal }, stack, clusterVariables);
+}
+
+/**
+ * Returns the variables of the cluster. Every deployer of the stack can read what a deployment takes from this machine, so the user must
+ * confirm all that it takes only because of their variables. Throws `invalid_argument` otherwise.
+ */
+export async function confirmedVariables(
+  { ops, terminal }: Context,
+  flags: ComposeFlags,
+  env: Environment,
+  stack: string,
+): Promise<Record<string, string>> {
+  const { of_operators: ofOperators, values } = await ops.readStackVariables({ stack });
+  const names = Object.keys(values).filter((name) => !ofOperators.includes(name));
+  if (names.length === 0) return values;
+  const trusted = Object.fromEntries(Object.entries(values).filter(([name]) => !names.includes(name)));
+  const own = new Set(packLocal(flags, env, stack, trusted).taken);
+  const chosen = packLocal(flags, env, stack, values).taken.filter((one) => !own.has(one));
+  if (chosen.length === 0) return values;
+  const lines = [`A deployer may have set ${names.join(', ')} in the cluster. With these values, the deployment also takes from this machine:`];
+  terminal.err([...lines, ...chosen.map((one) => `  - ${one}`)].map((line) => `${visible(line)}\n`).join(''));
+  if (await confirm(terminal, 'Let every deployer of the stack read this?')) return values;
+  throw new PhotonError('invalid_argument', 'variables of the cluster choose what is sent from this machine; nothing was written', {
+    next: `If that is intended, give them the same values in .env or the shell. To remove one: photoncloud-ctl stack unset-env ${stack} NAME`,
+  });
 }
 
 /**

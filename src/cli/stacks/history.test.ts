@@ -1,7 +1,7 @@
 // The history of a stack, and its changes without its files, with a real vault in a simulated store.
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { PhotonError } from '#model/core/errors.ts';
@@ -65,7 +65,7 @@ test('set-env refuses an empty value and one among the arguments, which it does 
   assert.equal(await record(), undefined);
   const asking = answering(context, (_question, isSecret) => Promise.resolve(`hidden ${isSecret}`));
   await expect(stack(['set-env', 'A'], {}, { ...context, terminal: asking.terminal }), 0);
-  assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), { A: 'hidden true' });
+  assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), { values: { A: 'hidden true' }, of_operators: ['A'] });
 });
 
 test('variables can be set before the first deployment, decide which files it reads, and stand in for a missing .env', async (t) => {
@@ -77,17 +77,23 @@ test('variables can be set before the first deployment, decide which files it re
   await expect(stack(['env']), 0, /^# shop-web\nLEVEL=3\nSTAGE=prod\n$/);
 });
 
-test('a rollback restores the variables that its files use, and leaves the others', async (t) => {
+test('a rollback runs with the variables of that time, and deletes none', async (t) => {
   const { context, deploy, stack } = await stackProject(t);
   await deploy({ ...web(withPassword), '.env': 'PASSWORD=local' });
   for (const input of ['first', 'second']) await stack(['set-env', 'PASSWORD'], { input });
   await stack(['set-env', 'LATER'], { input: 'stays' });
   await expect(stack(['rollback']), 0, /deployment 2\n[^]*Restores the previous value of PASSWORD/);
-  assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), { LATER: 'stays', PASSWORD: 'first' });
-  await expect(stack(['rollback', '--to', '1']), 0, /Removes PASSWORD/);
+  await expect(stack(['rollback', '--to', '1']), 0, /without the cluster's PASSWORD, which the next deployment uses again/);
   await expect(stack(['env']), 0, /^PASSWORD=local$/m);
+  assert.deepEqual((await context.ops.readStackVariables({ stack: 'shop' })).values, { LATER: 'stays', PASSWORD: 'first' });
   await expect(stack(['rollback', '--to', '3']), 0);
   await expect(stack(['env']), 0, /^PASSWORD=second$/m);
+  await deploy(web('env_file: .env'));
+  await stack(['set-env', 'API_KEY'], { input: 'only copy' });
+  await expect(stack(['rollback']), 0, /without the cluster's API_KEY,/);
+  assert.doesNotMatch(await expect(stack(['env']), 0), /API_KEY/);
+  await deploy({});
+  await expect(stack(['env']), 0, /^API_KEY=only copy$/m);
 });
 
 test('a rollback passes over a deployment that has failed, ends a pause, and needs no promotion', async (t) => {
@@ -239,8 +245,9 @@ test('history and variables go with the stack, but stay with its data until --pu
   const left = async () => [await record(), (await secretNames(context, 'shop')).filter((name) => name.startsWith('stack:'))];
   await stack(['set-env', 'PASSWORD'], { input: 'swordfish' });
   await deploy(web(withPassword));
-  await expect(run(context, ['delete', 'stack', 'shop']), 2, /stack delete shop/);
-  await expect(stack(['delete', '--force']), 0);
+  for (const flags of [[], ['--force']]) await expect(run(context, ['delete', 'stack', 'shop', ...flags]), 2, /stack delete shop/);
+  await expect(stack(['delete']), 2, /shop-web; and delete its history and the variables PASSWORD/);
+  await expect(stack(['delete', '--force']), 0, /Deleted its history and the variables PASSWORD/);
   assert.deepEqual(await left(), [undefined, []]);
   await stack(['set-env', 'PASSWORD'], { input: 'swordfish' });
   await deploy(web(`${withPassword}\n    volumes: ["data:/data"]`, 1, 'volumes: { data: {} }'));
@@ -256,9 +263,9 @@ test('history and variables go with the stack, but stay with its data until --pu
 });
 
 /** Replaces the content of the latest deployment, as a deployer can. */
-async function forge(context: TestContext, change: (content: Content) => Content | Buffer): Promise<void> {
+async function forge(context: TestContext, change: Buffer | ((content: Content) => Content)): Promise<void> {
   const record = (await readRecord(context, 'stack', ['shop'])) ?? assert.fail();
-  const next = change((await readContent(context, record)).content);
+  const next = Buffer.isBuffer(change) ? change : change((await readContent(context, record)).content);
   const { version } = await vaultOf(context).put(
     { ...deploymentsSecret('shop'), value: Buffer.isBuffer(next) ? next : encodeContent(next) },
     'eve',
@@ -285,7 +292,12 @@ test("kept files that a deployer has forged get no grant unseen, and nothing of 
   const foreign = web('volumes: ["data:/data"]', 1, 'volumes: { data: { name: blog_data } }')['compose.yaml'];
   await forge(context, (one) => withFiles(one, { [file]: foreign }));
   await expect(stack(['rollback', '--to', '1', '--allow-host-access']), 2, /blog_data must begin with .* stack export shop/);
-  await forge(context, () => Buffer.from('no gzip'));
+  const template = { catalog: 'main', name: 'notes', commit: 'a'.repeat(40), hosts: [] };
+  await forge(context, (one) => ({ ...one, source: { template } }));
+  await expect(stack(['diff']), 0);
+  await forge(context, (one) => ({ ...one, source: { template: { ...template, ...{ unknown: true } } } }));
+  await expect(stack(['rollback', '--to', '1']), 2, /deployment 1 are damaged/);
+  await forge(context, Buffer.from('no gzip'));
   await expect(stack(['edit']), 2, /deployment 1 are damaged/);
   assert.deepEqual(await service(), before);
 });
@@ -318,19 +330,100 @@ test("a deployer's variable reaches no granted service by an operator's pipeline
   assert.match(refusal('blog', { stack: 'blog' }) ?? '', /outside the stacks/);
 });
 
-test('an export writes nothing outside of its directory, whatever a deployer has kept', async (t) => {
-  const { context, deploy, root, stack } = await stackProject(t);
+test('a granted service moves to another node only after a question, if kept files place it', async (t) => {
+  const { context, deploy, file, stack } = await stackProject(t);
+  const on = (node: string) => web(`privileged: true\n    deploy: { placement: { constraints: ["node.id == ${node}"] } }`);
+  await putAs(context, keyOf('demo', 'node', 'b'), { node_id: 'b', ip: '10.0.0.2', state: 'active' });
+  await deploy(on('a'), '--allow-host-access');
+  await forge(context, (one) => withFiles(one, { [file]: on('b')['compose.yaml'] }));
+  await expect(stack(['set-env', 'A'], { input: 'b' }), 2, /on nodes with node.id ?== ?b/);
+});
+
+test("a deployer's variable takes nothing from another user's machine without a question", async (t) => {
+  const { agents, context, deploy, file, root, stack, write } = await stackProject(t);
+  const deployer = { ...context, ...deployerOf(context), openAgents: context.openAgents };
+  write({ '../ssh/key': 'private', 'config/a': '', 'dev.env': '', 'prod.env': 'KEY=private' });
+  const cases = [
+    ['DIR', './../ssh', 'volumes: ["${DIR:-./config}:/config:ro"]', `the directory ${root}/ssh`],
+    ['STAGE', 'prod', 'env_file: "${STAGE:-dev}.env"', `the file ${root}/shop/prod.env`],
+    ['CONTEXT', '../ssh', 'build: "${CONTEXT:-.}"', `${root}/ssh for a build`],
+    ['NAME', 'TOKEN', 'environment: ["${NAME:-A}"]', 'the environment variable TOKEN'],
+  ];
+  for (const [name = '', input = '', keys, taken] of cases) {
+    await expect(stack(['set-env', name], { input }, deployer), 0);
+    write(web(keys));
+    await expect(stack(['deploy', '-f', file], { env: { TOKEN: 'private' } }), 2, new RegExp(`:\n  - ${taken}\n[^]*nothing was written`));
+  }
+  assert.deepEqual(agents.received, []);
+  await deploy(web('build: { context: ., args: ["A=${NAME:?}"] }\n    volumes: ["./config:/config:ro"]'));
+  write(web('env_file: "${STAGE:-dev}.env"'));
+  const agreeing = { ...context, terminal: answering(context, () => Promise.resolve('y')).terminal };
+  await expect(stack(['deploy', '-f', file], {}, agreeing), 0);
+  await deploy({ '.env': 'STAGE=prod' });
+});
+
+test('an edit that cannot be kept changes nothing, and its text stays', async (t) => {
+  const { deploy, record, service, stack } = await stackProject(t);
+  await deploy({ ...web('secrets: [key]', 1, 'secrets: { key: { file: key } }\n'), key: randomBytes(200_000) });
+  const EDITOR = `f() { sed -i s/web:1/web:2/ "$1"; head -c 120000 /dev/urandom | base64 | sed 's/^/#/' >>"$1"; }; f`;
+  const [, kept = ''] = /kept in (.*)/.exec(await expect(stack(['edit'], { env: { EDITOR } }), 2, /could not keep the files/)) ?? [];
+  assert.match(readFileSync(kept, 'utf8'), /web:2/);
+  rmSync(dirname(kept), { recursive: true });
+  assert.deepEqual([(await service()).run?.image, numbersOf(await record())], ['localhost/web:1', [1]]);
+});
+
+test('a variable of the cluster that becomes readable causes a note, whatever its name is', async (t) => {
+  const { deploy, stack } = await stackProject(t);
+  await deploy(web('command: ["${DSN:-none}"]'));
+  await expect(stack(['set-env', 'DSN'], { input: 'swordfish' }), 0, /every reader of the store sees the value of DSN/);
+});
+
+test('the record of another cluster brings no variables, and missing ones name a way out', async (t) => {
+  const { context, deploy, record, stack } = await stackProject(t);
+  const other = await stackProject(t);
+  await other.stack(['set-env', 'A'], { input: 'b' });
+  const copied = (await other.record()) ?? assert.fail();
+  const input = JSON.stringify({ kind: 'Stack', ...copied });
+  await expect(run(context, ['apply', '-f', '-'], { input }), 0, /variables is ignored/);
+  assert.deepEqual(await record(), { stack: 'shop' });
+  await changeStackRecord(context, 'shop', () => copied);
+  await expect(stack(['unset-env', 'A']), 2, /is missing[^]*stack delete shop --purge/);
+  await expect(stack(['delete', '--force', '--purge']), 0);
   await deploy(web());
+});
+
+test('stack deploy of an export reads all its compose files, and the export says which data it lacks', async (t) => {
+  const { deploy, root, service, stack } = await stackProject(t);
+  const files = { ...web('volumes: ["./data:/data"]'), 'data/a': '1', 'prod.yaml': 'services: { web: { user: "7" } }' };
+  await deploy(files, '-f', join(root, 'shop/prod.yaml'));
+  await expect(stack(['export', join(root, 'out')]), 0, /has \.\/data as it was first sent/);
+  const cwd = process.cwd();
+  process.chdir(join(root, 'out'));
+  await expect(stack(['deploy']), 0).finally(() => process.chdir(cwd));
+  assert.equal((await service()).run?.user, '7');
+});
+
+test('an export writes nothing outside of its directory, no git repository and no unused file, whatever a deployer has kept', async (t) => {
+  const { context, deploy, root, stack } = await stackProject(t);
+  await deploy({ ...web('volumes: ["./conf:/conf:ro"]'), 'conf/a': '' });
   const { pack } = (await import('tar-stream')).default;
   const archive = pack();
-  archive.entry({ name: 'data', type: 'directory' });
+  for (const name of ['data', 'data/.git']) archive.entry({ name, type: 'directory' });
+  for (const name of ['data/.git/config', 'data/HEAD', 'data/a']) archive.entry({ name }, 'text');
   archive.entry({ name: 'data/link', type: 'symlink', linkname: root });
+  archive.entry({ name: 'data/indirect', type: 'symlink', linkname: '.git' });
   archive.finalize();
   const chunks: Buffer[] = [];
   for await (const chunk of archive) chunks.push(chunk as Buffer);
-  const archives = { [`${root}/shop/conf`]: Buffer.concat(chunks).toString('base64') };
-  const texts = { [`${root}/shop/conf/link/escaped`]: '', [`${root}/shop/../escaped`]: '', '../../escaped': '' };
+  const base64 = Buffer.concat(chunks).toString('base64');
+  const archives = { [`${root}/shop/conf`]: base64, [`${root}/shop/unused`]: base64 };
+  const names = ['conf/link/escaped', 'conf/indirect', 'conf/.GIT/config', '../escaped', '.git/config', 'compose.override.yaml'];
+  const texts = { ...Object.fromEntries(names.map((name) => [`${root}/shop/${name}`, ''])), '../../escaped': '' };
   await forge(context, (one) => withFiles({ ...one, bundle: { ...one.bundle, archives } }, texts));
-  await expect(stack(['export', join(root, 'out')]), 0, /link: it is a link to/);
-  assert.deepEqual([existsSync(join(root, 'escaped')), existsSync(join(root, 'out', root, 'escaped'))], [false, true]);
+  await expect(stack(['export', join(root, 'out')]), 0, /lacks compose.override.yaml[^]*link: it is a link to[^]*lacks \.git and/);
+  assert.equal(existsSync(join(root, 'escaped')), false);
+  assert.deepEqual(readdirSync(join(root, 'out'), { recursive: true }).sort(), [
+    'compose.yaml',
+    ...['', '/a', '/indirect', '/link', '/link/escaped'].map((name) => `conf${name}`),
+  ]);
 });

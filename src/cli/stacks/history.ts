@@ -35,7 +35,7 @@ export function addStackHistory(stacks: Command, env: Environment): void {
       const isLocal = local || Object.values(flags).some(Array.isArray);
       if (isLocal && to !== undefined) throw new PhotonError('invalid_argument', 'local files can be compared with only one deployment');
       const { packLocal } = await import('./compose-bundle.ts');
-      const bundle = isLocal ? packLocal(flags, env, stack, await context.ops.readStackVariables({ stack })).bundle : undefined;
+      const bundle = isLocal ? packLocal(flags, env, stack, (await context.ops.readStackVariables({ stack })).values).bundle : undefined;
       printResult(context, await context.ops.compareDeployments({ stack, from, to, bundle }), (found) =>
         printCompared(context.terminal, found),
       );
@@ -52,6 +52,7 @@ export function addStackHistory(stacks: Command, env: Environment): void {
       printText(context, result, ({ directory }) =>
         [
           `exported deployment ${number} of ${stack}, with its passwords and without the data of its volumes`,
+          'Any deployer of the stack may have written these files: read them before you run or deploy them',
           `To run it: cd ${visible(shellWord(directory))} && docker compose up`,
           `On a node, stop the stack first: a project named ${stack} uses the same volumes\n`,
         ].join('\n'),

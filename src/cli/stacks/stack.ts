@@ -101,11 +101,11 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
       if (from !== undefined) return deployFrom(context, stack, from, { ...flags, prune, wait }, stdin);
       refuseGitFlags(flags);
       const takeOver = flags.takeOver ? { timeoutMs: wait ?? parseDuration(defaultWait, '--wait') } : undefined;
-      const { collectBundle } = await import('./compose-bundle.ts');
+      const { collectBundle, confirmedVariables } = await import('./compose-bundle.ts');
       const { localDirectories } = await import('./local-directories.ts');
       const directories = localDirectories(env);
       return withLocalDocker(env, context.signal, async (docker) => {
-        const variables = await context.ops.readStackVariables({ stack });
+        const variables = await confirmedVariables(context, flags, env, stack);
         const bundle = await collectBundle(
           flags,
           env,

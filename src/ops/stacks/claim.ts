@@ -1,6 +1,6 @@
 // Records a deployment in the history of its stack, around the writes of its services.
 // Guarantees: a deployment writes only if no other one has begun since it read the record, and none begins while it writes. One that
-// changes nothing takes no place in the history. Content that can't be kept stops no deployment.
+// changes nothing takes no place in the history. Content that can't be kept stops only a deployment that has its only copy.
 import { revisionOf } from '#model/apps/revision.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Deployment, DeploymentOrigin, Service, Stack } from '#model/core/generated.ts';
@@ -59,7 +59,7 @@ export function refuseChanged(context: OpContext, record: Stack, read: Stack): v
   });
 }
 
-/** Claims the next number, runs `write`, and records its outcome. Throws as `refuseChanged` and `putVariables`, before `write`. */
+/** Claims the next number, runs `write`, and records its outcome. Throws as `refuseChanged` and `Secrets.put`, before `write`. */
 export async function* asDeployment(
   context: SecretsContext,
   claim: Claim,
@@ -92,7 +92,7 @@ async function claimDeployment(
   const { changes, deleted = [], files, origin, read } = claim;
   const [latest] = read.deployments ?? [];
   const variables = files ? await putVariables(context, read, files.variables) : read.variables;
-  const { notKept, version } = files ? await putContent(context, read.stack, files.content) : { version: latest?.version };
+  const { notKept, version } = files ? await putContent(context, claim, files.content) : { version: latest?.version };
   const changed = changes.filter(({ verdict }) => verdict !== 'unchanged');
   const hasOtherFiles =
     files !== undefined &&
@@ -112,15 +112,22 @@ async function claimDeployment(
     if (!deployment || !previous) return next;
     return { ...next, ...(files && { backup: backupAfter(record, files.backup) }), deployments: keptOf([deployment, ...previous]) };
   });
-  return deployment ? { number: deployment.number, notKept, isPaused: after.source?.git?.paused !== undefined } : {};
+  return { notKept, ...(deployment && { number: deployment.number, isPaused: after.source?.git?.paused !== undefined }) };
 }
 
-async function putContent(context: SecretsContext, stack: string, content: Content): Promise<{ version?: string; notKept?: string }> {
+async function putContent(context: SecretsContext, { origin, read: { stack } }: Claim, content: Content): Promise<{ version?: string; notKept?: string }> {
   try {
     const value = encodeContent(content);
     return { version: (await withSecrets(context, (secrets) => secrets.put({ ...deploymentsSecret(stack), value }))).version };
   } catch (thrown) {
-    return { notKept: asPhotonError(thrown).message };
+    const { code, message, next } = asPhotonError(thrown);
+    // The others are still on a machine, in a repository, or in the history.
+    if (!['edit', 'variables', 'template'].includes(origin.type)) return { notKept: message };
+    throw new PhotonError(code, `could not keep the files: ${message}; no service was changed`, {
+      where: `stack ${stack}`,
+      next: next ?? `To deploy from files instead, get them with: photoncloud-ctl stack export ${stack}`,
+      cause: thrown,
+    });
   }
 }
 

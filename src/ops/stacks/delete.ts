@@ -41,18 +41,17 @@ export async function* deleteStack(
   const names = services.map((one) => keyIdsOf(one)[0] ?? '');
   // Even with `force`: it confirms only the deletion of this stack.
   await refuseServerInUse(context, names);
-  if (force !== true)
-    throw new PhotonError(
-      'invalid_argument',
-      names.length > 0
-        ? `this would stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`
-        : 'this would delete its history and variables',
-      {
-        where: `stack ${stack}`,
-        next: 'To delete them, add --force. The data in their volumes stays, and with it the passwords of their compose file',
-      },
-    );
   const record = await readRecord(context, 'stack', [stack]);
+  const history = `its history${record?.variables ? ` and the variables ${record.variables.names.join(', ')}` : ''}`;
+  if (force !== true) {
+    const ofServices = names.length > 0 ? [`stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`] : [];
+    const ofRecord = purge || (record && !(await leavesData(context, stack, services))) ? [`delete ${history}`] : [];
+    const next = 'To delete them, add --force. The data in their volumes stays, and with it the passwords of their compose file';
+    throw new PhotonError('invalid_argument', `this would ${[...ofServices, ...ofRecord].join('; and ') || 'delete the stack'}`, {
+      where: `stack ${stack}`,
+      next,
+    });
+  }
   if (record) refuseOthers(context, record, undefined);
   // First, so that the source does not deploy the services again.
   await disconnectStack(context, { stack });
@@ -67,6 +66,7 @@ export async function* deleteStack(
   if ('openAgents' in context && isOfGit(record)) yield* forgetBuilds(context, stack);
   if (stays && record)
     yield { type: 'note', message: `Its history and variables stay with its data. To delete them: ${purgeCommand(stack)}` };
+  if (!stays && record && failures.length === 0) yield { type: 'note', message: `Deleted ${history}` };
   const created = secrets.filter((name) => !isOfDeployment(name) && !isOfRecord(stack)(name));
   if (created.length > 0)
     yield { type: 'note', message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}` };

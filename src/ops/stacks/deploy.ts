@@ -189,10 +189,12 @@ async function* planStack(context: StackContext, input: DeployInput, kept?: Kept
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
   // An operator who approves a commit has not written it either.
   const isCommit = input.origin?.type === 'commit';
+  // A rollback runs without the variables that were set later, but the cluster keeps them.
+  const inUse = Object.entries(variables.values).filter(([name]) => !kept?.images || Object.hasOwn(input.setVariables ?? {}, name));
   const { converted, ofData, old, placed } = yield* convertForNodes(
     context,
     input,
-    { clusterVariables: variables.values, isKept: !!kept || isCommit },
+    { clusterVariables: Object.fromEntries(inUse), isKept: !!kept || isCommit },
     services,
     others,
   );
@@ -301,7 +303,7 @@ export async function* deployBundle(
   ]);
   const readOnly = placed.transfers.filter(({ path }) => converted.relative.some((one) => one.path === path && !one.isWritten));
   for (const { archive, name } of isEdit ? readOnly : []) placed.unsent.set(archive.volume, name);
-  refuseUnsent(input.stack, grants, placed);
+  refuseUnsent(input.stack, grants, placed, isEdit);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const services = changes.filter(isService).map(({ record }) => record as Service);
   const findImage = 'findImage' in context && !kept && input.origin?.type !== 'commit' ? context.findImage : undefined;
@@ -325,7 +327,7 @@ export async function* deployBundle(
 
 async function contentOf(context: StackContext, { bundle, source }: DeployInput, plan: StackPlan): Promise<Content> {
   const { converted, placed, read, variables } = plan;
-  const isOwn = ([name]: [string, string]): boolean => !Object.hasOwn(variables.values, name);
+  const isOwn = ([name]: [string, string]): boolean => !converted.usedVariables.includes(name);
   const archives = { ...bundle.archives, ...(await readArchives(context.directories, placed.transfers, largestPlainContent / 2)) };
   const from = source ?? read.source;
   return {

@@ -199,16 +199,19 @@ async function measure(directories: LocalDirectories, { isWritten, kind, name, p
   });
 }
 
-/** Throws `invalid_argument` if a grant would newly cover a volume that does not have the local files. */
-export function refuseUnsent(stack: string, grants: readonly GrantChange[], { unsent }: Placed): void {
+/** Throws `invalid_argument` if a grant would newly cover a volume that does not have the local files. `isKept`: there are none. */
+export function refuseUnsent(stack: string, grants: readonly GrantChange[], { unsent }: Placed, isKept: boolean): void {
   const [found] = newlyGranted(unsent, grants);
   if (!found) return;
   const { name, service, volume } = found;
-  const problem = `${name} is the volume ${volume}, which has other files than this machine, and any deployer may have written them`;
+  const problem = isKept
+    ? `its grant would cover the kept files of ${name}, which any deployer may have written`
+    : `${name} is the volume ${volume}, which has other files than this machine, and any deployer may have written them`;
   throw new PhotonError('invalid_argument', `${escapeInvisible(problem)}; nothing was written`, {
     where: nameOf('service', [service]),
-    next:
-      'To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ' +
+    next: isKept
+      ? `Get them with photoncloud-ctl stack export ${stack}, check and change them, and run stack deploy`
+      : 'To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ' +
       `photoncloud-ctl stack delete ${stack}; photoncloud-ctl volume delete ${volume}`,
   });
 }

@@ -4,14 +4,14 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { bytesText } from '#model/core/bytes.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Deployment, Stack } from '#model/core/generated.ts';
 import { isObject, parseJson, sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { decodeVariables, deploymentsSecret, secretTitle, variablesSecret } from '#model/secrets/secrets.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
-import { encodeRecord } from '#model/validation/validate.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { changeOf, commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
@@ -31,7 +31,7 @@ export interface Content {
   source?: Stack['source'];
 }
 
-/** So the history of a stack takes at most 5 MiB of the 256 MiB that all secrets share. */
+/** So the history of a stack takes at most 5 MiB of the 128 MiB that all histories share. */
 const largestContent = 256 * 1024;
 /** Before the compression, which blocks the event loop. */
 export const largestPlainContent = 4 * 1024 * 1024;
@@ -69,9 +69,15 @@ function auditedPart({ deployments: [latest] = [], ...record }: Stack): string {
 export async function readVariables(context: SecretsContext, record: Stack | undefined): Promise<Record<string, string>> {
   if (!record?.variables) return {};
   const [id, { version }] = [variablesSecret(record.stack), record.variables];
-  const variables = decodeVariables((await withSecrets(context, (secrets) => secrets.read(id, version))).value);
+  const found = await withSecrets(context, (secrets) => secrets.read(id, version)).catch((thrown: unknown) => {
+    if (asPhotonError(thrown).code !== 'not_found') throw thrown;
+  });
+  const variables = found && decodeVariables(found.value);
   if (variables) return Object.fromEntries(variables);
-  throw new PhotonError('invalid_record', `version ${version} is no list of variables`, { where: secretTitle(id) });
+  throw new PhotonError('invalid_record', `version ${version} is ${found ? 'no list of variables' : 'missing'}`, {
+    where: secretTitle(id),
+    next: `Delete the stack, set its variables, and deploy it again; its data stays: photoncloud-ctl stack delete ${record.stack} --purge`,
+  });
 }
 
 /** Returns the compressed content, without the largest archives if it needs the room. Throws `too_large` if that is not enough. */
@@ -107,7 +113,9 @@ export async function readContent(
   const content = unlessThrown(() => {
     const found = parseJson(gunzipSync(value, { maxOutputLength: largestPlainContent }).toString()) as Content;
     checkBundle(found.bundle);
-    return [found.variables, found.directories].every(isTextsByName) ? found : undefined;
+    const { directories, source = {}, variables } = found;
+    const isSource = validateRecord('stack', { stack, source }, { unknownFields: 'refuse' }).ok && !source.git;
+    return isSource && [variables, directories].every(isTextsByName) ? found : undefined;
   });
   if (content) return { deployment, content };
   throw new PhotonError('invalid_record', `the files of deployment ${deployment.number} are damaged`, {

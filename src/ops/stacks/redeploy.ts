@@ -2,7 +2,6 @@
 // Each operation returns as `deployStack`, and throws as it and `readContent`.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
-import { ownField } from '#model/core/json.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
 import { listed } from '#model/core/phrases.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
@@ -155,18 +154,22 @@ export async function* rollbackStack(context: RedeployContext, { to, ...input }:
   const further = isRepeated ? ' again, because the last change was this rollback. For another deployment, add --to' : '';
   yield { type: 'note', message: `stack/${stack} rolls back to deployment ${restored}${further}` };
   const stored = await readVariables(context, record);
-  // Those that its files do not use stay.
   const { usedVariables } = await parse(context, 'compose', bundle, { stack, clusterVariables: { ...stored, ...variables } });
   // The rollback of a failed commit must not undo what a user has set meanwhile.
-  const names = context.operator === followerOf(stack) ? [] : usedVariables;
-  const setVariables = Object.fromEntries(names.map((name) => [name, (ownField(variables, name) as string | undefined) ?? null]));
+  const isFollower = context.operator === followerOf(stack);
+  const later = usedVariables.filter((name) => !Object.hasOwn(variables, name));
+  if (later.length > 0 && !isFollower)
+    yield {
+      type: 'warning',
+      message: `It runs without the cluster's ${listed(later)}, which the next deployment uses again. To remove one: photoncloud-ctl stack unset-env ${stack} NAME`,
+    };
   const basedOn = input.basedOn ?? deployments[0]?.number;
   const origin = { type: 'rollback', to: restored, ...(deployment.origin.commit && { commit: deployment.origin.commit }) } as const;
   const ofTemplate = source && !Object.hasOwn(record.source ?? {}, 'git') && { source };
   const written = yield* redeploy(
     context,
     content,
-    { ...input, bundle, basedOn, origin, setVariables, ...ofTemplate },
+    { ...input, bundle, basedOn, origin, ...(!isFollower && { setVariables: variables }), ...ofTemplate },
     imagesAfter(deployments, number),
   );
   if (isComplete(written) && isUnchanged(written) && !isRepeated) yield { type: 'warning', message: 'The rollback has changed no service' };

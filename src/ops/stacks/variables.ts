@@ -54,10 +54,18 @@ export async function putVariables(
   return { version, names, ...(ofOperators.length > 0 && { of_operators: [...ofOperators] }) };
 }
 
+/** The variables of a stack that are set in the cluster. */
+export interface StoredVariables {
+  values: Record<string, string>;
+  /** The names of those that an operator has set. Any deployer of the stack may have set the others. */
+  of_operators: string[];
+}
+
 /**
  * Returns the variables that are set in the cluster, with their values. If there are any, it needs the role `deployer`, and is audited.
  * @role viewer for stacks, secret
  */
-export async function readStackVariables(context: SecretsContext, { stack }: { stack: string }): Promise<Record<string, string>> {
-  return readVariables(context, await readStackRecord(context, stack));
+export async function readStackVariables(context: SecretsContext, { stack }: { stack: string }): Promise<StoredVariables> {
+  const record = await readStackRecord(context, stack);
+  return { values: await readVariables(context, record), of_operators: record?.variables?.of_operators ?? [] };
 }

@@ -159,8 +159,9 @@ export function desiredRecord(kind: Kind, document: AnyRecord, current: AnyRecor
   if (kind === 'node') takeDrain(desired, current as Fields | undefined, notes);
   if (kind === 'service' && current) keepRollout(desired, current as unknown as Fields);
   if (kind === 'grant' && current) keepImage(desired, current as unknown as Fields);
-  if (current) {
-    const existing = current as unknown as Fields;
+  // The fields of a stack name versions of secrets, which a document of another cluster does not bring.
+  if (current || kind === 'stack') {
+    const existing = (current ?? {}) as Fields;
     for (const name of new Set([...Object.keys(existing), ...Object.keys(desired)])) {
       const owner = ownerOf(kind, name, facts);
       if (owner === 'operator' || (owner === 'kept' && Object.hasOwn(desired, name))) continue;

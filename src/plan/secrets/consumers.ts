@@ -126,10 +126,10 @@ export function keepsData(
   stack: string,
   { deleted, existing, withVolume }: { deleted: readonly Service[]; existing: readonly string[]; withVolume: readonly string[] },
 ): boolean {
-  // A volume record names no stack, and a network volume has no record.
+  // A volume record names no stack, and neither a network volume nor a database on a shared server has one.
   const isOwn = (service: string): boolean => service.startsWith(`${stack}-`) || deleted.some(({ name }) => name === service);
   return (
     withVolume.some((service) => isOwn(service) && !existing.includes(service)) ||
-    deleted.some(({ run }) => run?.volumes?.some((volume) => !volume.read_only))
+    deleted.some(({ databases = [], run }) => databases.length > 0 || run?.volumes?.some((volume) => !volume.read_only))
   );
 }

@@ -30,3 +30,10 @@ test('beyond a limit, a secret can still change if it does not grow', () => {
   assert.equal(refusal(stored, secretOf('shop', 'b', 1, 1)), 'none');
   assert.match(refusal(stored, secretOf('shop', 'b', 1, 1, 1)), /64 MiB/);
 });
+
+test('the histories of stacks leave half of the room to other secrets', () => {
+  const stored = ['a', 'b'].map((scope) => secretOf(scope, 'stack:deployments', 4096));
+  assert.match(refusal(stored, secretOf('shop', 'stack:deployments', 1)), /histories of all stacks would use more than 128 MiB/);
+  assert.equal(refusal(stored, secretOf('shop', 'compose.env.web', 1)), 'none');
+  assert.equal(refusal(stored, secretOf('a', 'stack:deployments', 4096)), 'none');
+});

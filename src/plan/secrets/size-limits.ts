@@ -1,12 +1,12 @@
 // Decides how much of the store secrets may use. Pure.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Secret } from '#model/core/generated.ts';
-import { clusterScope, secretKey, secretTitle, type SecretVersionId, stackOfScope } from '#model/secrets/secrets.ts';
+import { clusterScope, deploymentsSecret, secretKey, secretTitle, type SecretVersionId, stackOfScope } from '#model/secrets/secrets.ts';
 
 /** A value counts in whole blocks, so that its record hides the length of a password. */
 const blockBytes = 16 * 1024;
 const blocksPerMiB = 1024 ** 2 / blockBytes;
-const mostMiB = { stack: 64, cluster: 256 };
+const mostMiB = { stack: 64, cluster: 256, history: 128 };
 /** One transaction deletes them all. */
 const mostVersions = 100;
 
@@ -34,6 +34,13 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret): Phot
   const usedBy = (counts: (id: SecretVersionId) => boolean): number =>
     values.filter(counts).reduce((sum, id) => sum + (sizes.get(`${secretKey(id)}/${id.version}`) ?? 1), 0);
   const added = next.versions.reduce((sum, { blocks = 1 }) => sum + blocks, 0) - usedBy((id) => secretKey(id) === secretKey(next));
+  const isHistory = ({ name }: { name: string }): boolean => name === deploymentsSecret(next.scope).name;
+  // So that it leaves room for the secrets without which no service starts.
+  if (added > 0 && isHistory(next) && usedBy(isHistory) + added > mostMiB.history * blocksPerMiB)
+    return new PhotonError('too_large', `the histories of all stacks would use more than ${mostMiB.history} MiB`, {
+      where,
+      next: 'Deploy from files, or delete a stack that is no longer needed, with its history: photoncloud-ctl stack delete STACK --purge',
+    });
   const stack = stackOfScope(next.scope);
   const ofStack = stack === undefined ? 'without a stack' : `of the stack ${stack}`;
   const exceeded = [

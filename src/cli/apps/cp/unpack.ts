@@ -13,6 +13,8 @@ import { PhotonError } from '#model/core/errors.ts';
 export interface UnpackOptions {
   targetOf: (isDirectory: boolean) => Promise<string>;
   skip: (name: string, why: string) => void;
+  /** Chooses the entries that are unpacked. Default: all. */
+  filter?: (header: Header) => boolean;
 }
 
 const longestHeader = 1024 * 1024;
@@ -70,6 +72,7 @@ class Tree {
 
   async add(header: Header, content: Readable): Promise<void> {
     const { name, type } = header;
+    if (this.#options.filter?.(header) === false) return void content.resume();
     const isFirst = !this.#root;
     this.#root ??= { parts: partsOf(name), path: await this.#options.targetOf(type === 'directory') };
     const path = isFirst ? this.#root.path : this.#pathOf(name);

@@ -11,6 +11,7 @@ import {
   accessForLater,
   grantedByRegistering,
   type GrantGap,
+  isWithinPlacement,
   type Registered,
   registeredAccessOf,
   requestGap,
@@ -117,7 +118,7 @@ export function grantVerdict(change: ServiceChange): GrantVerdict {
   const had = workloadOfService(before, change.reserved).access;
   if (!isCovered) {
     const isOwn = !isUndo && !othersSecrets.some((one) => one.is_new);
-    const isKnown = isOwn || runGap(grant, requested) === undefined;
+    const isKnown = isOwn || (runGap(grant, requested) === undefined && isWithinPlacement(grant, after));
     return isKnown && accessBeyond(had, requested.access).length === 0 ? 'renew' : 'ask';
   }
   const isNarrower = accessBeyond(requested.access, had).length > 0 || !sameJson(placementOf(before), placementOf(after));

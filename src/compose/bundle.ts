@@ -114,7 +114,9 @@ export function packBundle(
     ...Object.entries(bundle.files).flatMap(([path, { base64, text }]) => ((base64 ?? text) === undefined ? [] : `the file ${path}`)),
     ...relative.flatMap(({ kind, path }) => (kind === undefined ? [] : `the ${kind === 'file' ? kind : 'directory'} ${path}`)),
     ...[...variables.keys()].map((name) => `the environment variable ${name}`),
-    ...builds.flatMap(({ args }) => args.flatMap((one) => (/^--(build-arg|label|platform|tag|target)=/.test(one) ? [] : `${one} for a build`))),
+    ...builds.flatMap(({ args }) =>
+      args.flatMap((one) => (/^--(build-arg|label|platform|tag|target)=/.test(one) ? [] : `${one} for a build`)),
+    ),
   ];
   return { bundle, images: imagesOf(conversion), builds: hasRefusedKey(conversion) ? [] : builds, taken: [...new Set(taken)] };
 }

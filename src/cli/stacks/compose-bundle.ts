@@ -90,7 +90,9 @@ export async function confirmedVariables(
   const own = new Set(packLocal(flags, env, stack, trusted).taken);
   const chosen = packLocal(flags, env, stack, values).taken.filter((one) => !own.has(one));
   if (chosen.length === 0) return values;
-  const lines = [`A deployer may have set ${names.join(', ')} in the cluster. With these values, the deployment also takes from this machine:`];
+  const lines = [
+    `A deployer may have set ${names.join(', ')} in the cluster. With these values, the deployment also takes from this machine:`,
+  ];
   terminal.err([...lines, ...chosen.map((one) => `  - ${one}`)].map((line) => `${visible(line)}\n`).join(''));
   if (await confirm(terminal, 'Let every deployer of the stack read this?')) return values;
   throw new PhotonError('invalid_argument', 'variables of the cluster choose what is sent from this machine; nothing was written', {

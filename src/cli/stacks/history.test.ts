@@ -339,6 +339,12 @@ test('a granted service moves to another node only after a question, if kept fil
   await expect(stack(['set-env', 'A'], { input: 'b' }), 2, /on nodes with node.id ?== ?b/);
 });
 
+test('an edit that needs a grant for kept files of a directory leads to an export', async (t) => {
+  const { deploy, stack } = await stackProject(t);
+  await deploy({ ...web('volumes: ["./conf:/conf:ro"]'), 'conf/a': '' });
+  await expect(stack(['edit', '--allow-host-access'], editor('$a\\    privileged: true')), 2, /kept files of .\/conf[^]*stack export shop/);
+});
+
 test("a deployer's variable takes nothing from another user's machine without a question", async (t) => {
   const { agents, context, deploy, file, root, stack, write } = await stackProject(t);
   const deployer = { ...context, ...deployerOf(context), openAgents: context.openAgents };
@@ -407,11 +413,11 @@ test('an export writes nothing outside of its directory, no git repository and n
   const { context, deploy, root, stack } = await stackProject(t);
   await deploy({ ...web('volumes: ["./conf:/conf:ro"]'), 'conf/a': '' });
   const { pack } = (await import('tar-stream')).default;
-  const archive = pack();
-  for (const name of ['data', 'data/.git']) archive.entry({ name, type: 'directory' });
-  for (const name of ['data/.git/config', 'data/HEAD', 'data/a']) archive.entry({ name }, 'text');
-  archive.entry({ name: 'data/link', type: 'symlink', linkname: root });
-  archive.entry({ name: 'data/indirect', type: 'symlink', linkname: '.git' });
+  const [archive, at] = [pack(), { mode: 0o755, mtime: new Date(0) }];
+  for (const name of ['data', 'data/.git']) archive.entry({ ...at, name, type: 'directory' });
+  for (const name of ['data/.git/config', 'data/HEAD', 'data/a']) archive.entry({ ...at, name, type: 'file' }, Buffer.from('text'));
+  archive.entry({ ...at, name: 'data/link', type: 'symlink', linkname: root });
+  archive.entry({ ...at, name: 'data/indirect', type: 'symlink', linkname: '.git' });
   archive.finalize();
   const chunks: Buffer[] = [];
   for await (const chunk of archive) chunks.push(chunk as Buffer);

@@ -90,7 +90,9 @@ function StackActions({ stack, services }: { stack: string; services: readonly S
         command={ctl('stack', 'delete', stack, '--force')}
         onDone={() => navigate('/')}
       >
-        <p className="muted">Its instances stop. The data in its volumes stays. If it leaves no data, its history and variables are deleted.</p>
+        <p className="muted">
+          Its instances stop. The data in its volumes stays. If it leaves no data, its history and variables are deleted.
+        </p>
       </Action>
     </>
   );

@@ -344,6 +344,14 @@ test('a renamed compose service is refused until it names its database', async (
   }
 });
 
+test('the variables of a deleted stack stay with its database on a shared server', async () => {
+  const context = await start();
+  await collect(ops.setStackVariables({ ...context, openAgents: () => assert.fail() }, { stack: 'shop', setVariables: { KEY: 'a' } }));
+  await deployShop(context, { web: unnamed });
+  await collect(ops.deleteStack(context, { stack: 'shop', force: true }));
+  assert.deepEqual((await ops.readStackVariables(context, { stack: 'shop' })).values, { KEY: 'a' });
+});
+
 test('a new compose service gets a warning only if its stack has an unused database', async () => {
   const context = await start();
   const deploy = async (apps: Record<string, object[]>) => JSON.stringify(await deployShop(context, apps));

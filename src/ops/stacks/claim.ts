@@ -115,7 +115,11 @@ async function claimDeployment(
   return { notKept, ...(deployment && { number: deployment.number, isPaused: after.source?.git?.paused !== undefined }) };
 }
 
-async function putContent(context: SecretsContext, { origin, read: { stack } }: Claim, content: Content): Promise<{ version?: string; notKept?: string }> {
+async function putContent(
+  context: SecretsContext,
+  { origin, read: { stack } }: Claim,
+  content: Content,
+): Promise<{ version?: string; notKept?: string }> {
   try {
     const value = encodeContent(content);
     return { version: (await withSecrets(context, (secrets) => secrets.put({ ...deploymentsSecret(stack), value }))).version };

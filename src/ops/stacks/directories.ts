@@ -212,7 +212,7 @@ export function refuseUnsent(stack: string, grants: readonly GrantChange[], { un
     next: isKept
       ? `Get them with photoncloud-ctl stack export ${stack}, check and change them, and run stack deploy`
       : 'To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ' +
-      `photoncloud-ctl stack delete ${stack}; photoncloud-ctl volume delete ${volume}`,
+        `photoncloud-ctl stack delete ${stack}; photoncloud-ctl volume delete ${volume}`,
   });
 }
 

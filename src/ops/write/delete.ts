@@ -39,10 +39,14 @@ export async function deleteRecords(context: OpContext, { force, ids: args, ...i
       next: 'To keep the data and let the next instance start on another node: photoncloud-ctl volume release SERVICE/SLOT. To destroy the data: photoncloud-ctl volume delete NAME',
     });
   if (kind === 'stack')
-    throw new PhotonError('unsupported', 'this record has the history and the variables of a stack, but not its services; nothing was deleted', {
-      where: 'delete stack',
-      next: `To delete the stack: photoncloud-ctl stack delete ${args[0] ?? 'STACK'}`,
-    });
+    throw new PhotonError(
+      'unsupported',
+      'this record has the history and the variables of a stack, but not its services; nothing was deleted',
+      {
+        where: 'delete stack',
+        next: `To delete the stack: photoncloud-ctl stack delete ${args[0] ?? 'STACK'}`,
+      },
+    );
   if (!isOperatorKind(kind) && force !== true) {
     throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${writerOf(kind)}, which may need it or write it again`, {
       where: kind,

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import tar from 'tar-stream';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -141,7 +142,7 @@ test('of two edits of the same deployment, the second is a conflict, and changes
   const { file, number, text = '' } = await readStackFile(context, { stack: 'shop' });
   const edit = (tag: number) => collect(editStack(context, { stack: 'shop', basedOn: number, file, text: text.replace(':1', `:${tag}`) }));
   const results = await Promise.allSettled([edit(2), edit(3)]);
-  assert.deepEqual(results.map((one) => (one.status === 'rejected' ? one.reason.code : 'done')).sort(), ['conflict', 'done']);
+  assert.deepEqual(results.map((one) => (one.status === 'rejected' ? String(one.reason.code) : 'done')).sort(), ['conflict', 'done']);
   await assert.rejects(edit(4), /anna@ops-1 has made deployment 2 meanwhile/);
   assert.equal((await service()).run?.image, `localhost/web:${results[0]?.status === 'fulfilled' ? 2 : 3}`);
 });
@@ -295,7 +296,8 @@ test("kept files that a deployer has forged get no grant unseen, and nothing of 
   const template = { catalog: 'main', name: 'notes', commit: 'a'.repeat(40), hosts: [] };
   await forge(context, (one) => ({ ...one, source: { template } }));
   await expect(stack(['diff']), 0);
-  await forge(context, (one) => ({ ...one, source: { template: { ...template, ...{ unknown: true } } } }));
+  const forged = { ...template, unknown: true };
+  await forge(context, (one) => ({ ...one, source: { template: forged } }));
   await expect(stack(['rollback', '--to', '1']), 2, /deployment 1 are damaged/);
   await forge(context, Buffer.from('no gzip'));
   await expect(stack(['edit']), 2, /deployment 1 are damaged/);
@@ -412,8 +414,7 @@ test('stack deploy of an export reads all its compose files, and the export says
 test('an export writes nothing outside of its directory, no git repository and no unused file, whatever a deployer has kept', async (t) => {
   const { context, deploy, root, stack } = await stackProject(t);
   await deploy({ ...web('volumes: ["./conf:/conf:ro"]'), 'conf/a': '' });
-  const { pack } = (await import('tar-stream')).default;
-  const [archive, at] = [pack(), { mode: 0o755, mtime: new Date(0) }];
+  const [archive, at] = [tar.pack(), { mode: 0o755, mtime: new Date(0) }];
   for (const name of ['data', 'data/.git']) archive.entry({ ...at, name, type: 'directory' });
   for (const name of ['data/.git/config', 'data/HEAD', 'data/a']) archive.entry({ ...at, name, type: 'file' }, Buffer.from('text'));
   archive.entry({ ...at, name: 'data/link', type: 'symlink', linkname: root });

@@ -174,6 +174,11 @@ async function* convertForNodes(
   return { converted, placed, ofData, old };
 }
 
+/** A rollback runs without the variables that were set later, but the cluster keeps them. */
+function variablesInUse({ values }: PlannedVariables, { setVariables = {} }: DeployInput, kept?: Kept): Record<string, string> {
+  return kept?.images ? Object.fromEntries(Object.entries(values).filter(([name]) => Object.hasOwn(setVariables, name))) : values;
+}
+
 async function* planStack(context: StackContext, input: DeployInput, kept?: Kept): AsyncGenerator<StackEvent, StackPlan> {
   const { bundle, keepImages, prune, stack, takeOver } = input;
   await checkExists(context);
@@ -189,12 +194,10 @@ async function* planStack(context: StackContext, input: DeployInput, kept?: Kept
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
   // An operator who approves a commit has not written it either.
   const isCommit = input.origin?.type === 'commit';
-  // A rollback runs without the variables that were set later, but the cluster keeps them.
-  const inUse = Object.entries(variables.values).filter(([name]) => !kept?.images || Object.hasOwn(input.setVariables ?? {}, name));
   const { converted, ofData, old, placed } = yield* convertForNodes(
     context,
     input,
-    { clusterVariables: Object.fromEntries(inUse), isKept: !!kept || isCommit },
+    { clusterVariables: variablesInUse(variables, input, kept), isKept: !!kept || isCommit },
     services,
     others,
   );

@@ -175,8 +175,9 @@ async function* convertForNodes(
 }
 
 /** A rollback runs without the variables that were set later, but the cluster keeps them. */
-function variablesInUse({ values }: PlannedVariables, { setVariables = {} }: DeployInput, kept?: Kept): Record<string, string> {
-  return kept?.images ? Object.fromEntries(Object.entries(values).filter(([name]) => Object.hasOwn(setVariables, name))) : values;
+function variablesInUse({ values }: PlannedVariables, { setVariables }: DeployInput, kept?: Kept): Record<string, string> {
+  if (!kept?.images || !setVariables) return values;
+  return Object.fromEntries(Object.entries(values).filter(([name]) => Object.hasOwn(setVariables, name)));
 }
 
 async function* planStack(context: StackContext, input: DeployInput, kept?: Kept): AsyncGenerator<StackEvent, StackPlan> {

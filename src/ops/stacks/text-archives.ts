@@ -10,7 +10,7 @@ export async function archiveOf(files: ComposeBundle['files'], root: string): Pr
   for (const path of paths.sort()) {
     const { kind, text = '' } = files[path] ?? {};
     const name = archiveRoot + (path === root && kind === 'file' ? `/${singleFile}` : path.slice(root.length));
-    if (kind === 'directory') archive.entry({ name, type: kind, mode: 0o755, mtime: new Date(0) });
+    if (kind === 'directory') archive.entry({ name: `${name}/`, type: kind, mode: 0o755, mtime: new Date(0) });
     else archive.entry({ name, type: 'file', mode: 0o644, mtime: new Date(0) }, Buffer.from(text));
   }
   archive.finalize();

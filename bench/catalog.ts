@@ -7,7 +7,7 @@ import { describeFinding } from '#compose/file/findings.ts';
 import { diffApp, showApp } from '#ops/catalogs/apps.ts';
 import { addCatalog, searchApps } from '#ops/catalogs/catalogs.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
-import { opContext, putAs } from '#ops/testing/context.ts';
+import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
 import { memorySecrets } from '#ops/testing/secrets.ts';
@@ -30,7 +30,7 @@ await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment
 await putBuilder(context, 'n1');
 await addCatalog(context, { url });
 
-const apps = (await searchApps(context, {})).filter(({ name }) => names.length === 0 || names.includes(name));
+const apps = (await collect(searchApps(context, {}))).result.filter(({ name }) => names.length === 0 || names.includes(name));
 const counts = { accepted: 0, 'of these with host access': 0, 'with a required variable': 0, 'with a public password': 0 };
 for (const { name: template } of apps) {
   const refused: string[] = [];

@@ -15,6 +15,8 @@ export interface AddedRoute {
   strip_prefix?: boolean;
 }
 
+/** A route from a record may have any other key. */
+const routeFields = ['host', 'service', 'port', 'path', 'strip_prefix'] as const;
 const routesFile = 'compose.photoncloud-routes.yaml';
 
 /** Checks whether a text is a host name in lower case, without a wildcard. */
@@ -36,7 +38,9 @@ export function parseHostFlag(text: string): AddedRoute {
 export function withRoutes(bundle: ComposeBundle, routes: readonly AddedRoute[]): ComposeBundle {
   if (routes.length === 0) return bundle;
   const lines = routes.flatMap((route) =>
-    Object.entries(route).map(([name, value], at) => `  ${at === 0 ? '-' : ' '} ${name}: ${JSON.stringify(value).split('$').join('$$')}\n`),
+    routeFields
+      .filter((name) => route[name] !== undefined)
+      .map((name, at) => `  ${at === 0 ? '-' : ' '} ${name}: ${JSON.stringify(route[name]).split('$').join('$$')}\n`),
   );
   const file = { kind: 'file', text: `${routesKey}:\n${lines.join('')}` } as const;
   return {

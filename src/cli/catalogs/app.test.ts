@@ -14,6 +14,7 @@ import { collect, putAs, settle } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
 import { catalogFiles } from '#ops/testing/templates.ts';
+import type { GrantNeeded } from '#ops/write/grant-requests.ts';
 
 const url = 'https://git.example.org/ada/apps';
 /** No controller runs, so each wait times out. */
@@ -72,6 +73,11 @@ test('a repository without templates is not added, and a name is never ambiguous
   await assert.rejects(ctl(context, 'app', 'show', 'notes'), { next: 'Name one: ada-apps/notes, ada-apps2/notes' });
   assert.equal(await ctl(context, 'app', 'show', 'ada-apps2/notes'), 0);
   for (const name of ['*', 'ada-apps/../notes', 'other']) await assert.rejects(ctl(context, 'app', 'show', name), { code: 'not_found' });
+  const gone = { ...(await readRecord(context, 'catalog', ['ada-apps'])), name: 'gone', url: `${url}3` };
+  await putAs(context, keyOf('demo', 'catalog', 'gone'), gone);
+  assert.equal(await ctl(context, 'app', 'search', 'wiki'), 0);
+  assert.match(context.printed.err, /lacks the apps of gone/);
+  assert.equal((await context.ops.addCatalog({ url: url.replace('//', '//token@') })).url, url);
 });
 
 test('an installation has routes and files, keeps its password out of the store, and replaces no stack', async () => {
@@ -111,6 +117,61 @@ test('an edit of a mounted file is sent, and an app that is installed again has 
   await ctl(context, 'stack', 'delete', 'notes', '--force');
   assert.equal(await app(context, 'install', 'notes', '--host', 'notes.example.org'), timedOut);
   assert.deepEqual(await variablesOf(context, 'notes'), variables);
+  assert.match(context.printed.err, /starts without the edits that notes had.* --to 3\n/);
+  const { files } = await context.ops.exportStack({ stack: 'notes' });
+  assert.match(atob(files.find(({ path }) => path === 'code/.env')?.base64 ?? ''), /^COMPOSE_PROJECT_NAME='notes'$/m);
+});
+
+/** Returns a catalogue whose app `notes` mounts one file, and these paths. */
+function withFile(content: string, mounts: string[]): Record<string, string> {
+  return {
+    ...catalogFiles(),
+    'blueprints/notes/docker-compose.yml': `services:\n  web:\n    image: notes:1\n    volumes: ${JSON.stringify(mounts)}\n`,
+    'blueprints/notes/template.toml': `[[config.mounts]]\nfilePath = "app.conf"\ncontent = "${content}"\n`,
+  };
+}
+
+test('a file that the app may have written is replaced only after it is mounted with :ro', async () => {
+  const { context, git } = await cluster();
+  const release = async (content: string): Promise<void> => {
+    git.push(url, withFile(content, ['../files/app.conf:/app.conf']));
+    await ctl(context, 'catalog', 'update');
+  };
+  const mounted = async () => (await readRecord(context, 'service', ['notes-web']))?.run?.volumes?.[0] ?? assert.fail();
+  await release('first');
+  await app(context, 'install', 'notes');
+  const { origin = '', source } = await mounted();
+  const volume = { service: 'notes-web', slot: '0', node_id: 'n1', sources: [source], origins: { [origin]: source } };
+  await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), { ...volume, created_at: '2026-12-01T00:00:00Z' });
+  const change = (basedOn: number) => collect(context.ops.editStack({ stack: 'notes', basedOn, file: '../files/app.conf', text: 'mine' }));
+  await assert.rejects(change(1), { message: /keeps its content.*nothing was written/, next: /add :ro/ });
+  await release('second');
+  await app(context, 'update', 'notes');
+  assert.match(context.printed.err, /app.conf keeps its content/);
+  await edit(context, (text) => text.replace(':/app.conf', ':/app.conf:ro'));
+  const replaced = (await mounted()).source;
+  await change(3);
+  assert.equal(new Set([source, replaced, (await mounted()).source]).size, 3);
+});
+
+test("an update of an app with host access asks even with the flag, and may replace the template's files", async () => {
+  const { asked, context, git } = await cluster(['y', 'y']);
+  const release = async (content: string): Promise<void> => {
+    git.push(url, withFile(content, ['/var/log:/logs:ro', '../files/app.conf:/app.conf:ro']));
+    await ctl(context, 'catalog', 'update');
+  };
+  await release('first');
+  assert.deepEqual([await app(context, 'install', 'notes', '--allow-host-access'), asked], [timedOut, []]);
+  await release('second');
+  const { ask } = context.terminal;
+  delete context.terminal.ask;
+  await assert.rejects(app(context, 'update', 'notes', '--allow-host-access'), /a deployer may have set/);
+  assert.equal((await collect(context.ops.diffApp({ stack: 'notes' }))).result.host_access[0]?.is_stored, true);
+  Object.assign(context.terminal, { ask });
+  assert.deepEqual([await app(context, 'update', 'notes', '--allow-host-access'), asked.length], [timedOut, 1]);
+  const input = { stack: 'notes', basedOn: 2, file: '../files/app.conf', text: 'mine' };
+  const { requests } = (await collect(context.ops.editStack(input)).catch((thrown: unknown) => thrown)) as GrantNeeded;
+  await collect(context.ops.editStack({ ...input, confirmed: requests.map(({ id }) => id) }));
 });
 
 test('the command asks for a missing value and for host access, and the grant fits the generated values', async () => {

@@ -4,7 +4,8 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag } from '#cli/output/host-access.ts';
-import { printTable, printText, progressContext } from '#cli/output/result.ts';
+import { follow, printTable, printText, progressContext } from '#cli/output/result.ts';
+import { printStackEvent } from '#cli/output/stack.ts';
 import { deploy, preview } from '#cli/stacks/deployment.ts';
 import { parseHostFlag } from '#compose/added-routes.ts';
 import { parseEnvFile } from '#compose/file/env-file.ts';
@@ -21,7 +22,7 @@ export function addAppCommands(program: Command): void {
     .command('search [word...]')
     .description('list the apps whose name, description or tags have these words')
     .run(async (context, words) => {
-      const apps = await context.ops.searchApps({ words });
+      const apps = await follow(context.ops.searchApps({ words }), (event) => printStackEvent(context.terminal, event));
       const short = (text: string): string => (text.length > 80 && context.output !== 'wide' ? `${text.slice(0, 79)}…` : text);
       printTable(context, apps, ['NAME', 'CATALOG', 'VERSION', 'DESCRIPTION'], (one) => [
         one.name,
@@ -84,17 +85,13 @@ async function inputOf({ dataOn, envFile, host, ignoreDataOn, keepImages, laterR
 }
 
 /** Asks for the host name and the variables that the flags lack. Without a terminal, the operation names them. */
-async function ask(terminal: Terminal, { fixed, missing, routes }: ShownApp, { hosts, variables: given }: Answers): Promise<Answers> {
+async function ask(terminal: Terminal, { missing, routes }: ShownApp, { hosts, variables: given }: Answers): Promise<Answers> {
   const variables = { ...given };
   if (!terminal.ask) return {};
   const needsHost = hosts === undefined && routes.length > 0;
   const named = needsHost ? [parseHostFlag((await terminal.ask('host name of the app: ')).trim())] : hosts;
-  const questions = [
-    ...missing.map(({ is_required: isRequired, name }) => ({ name, hint: isRequired ? 'required' : 'may stay empty' })),
-    ...fixed.map((name) => ({ name, hint: "empty: the template's, which is public" })),
-  ];
-  for (const { hint, name } of questions.filter((one) => !Object.hasOwn(variables, one.name))) {
-    const value = await terminal.ask(`${name} (${hint}): `, true);
+  for (const { is_required: isRequired, name } of missing.filter((one) => !Object.hasOwn(variables, one.name))) {
+    const value = await terminal.ask(`${name} (${isRequired ? 'required' : 'may stay empty'}): `, true);
     if (value !== '') variables[name] = value;
   }
   return { hosts: named, variables };
@@ -111,6 +108,7 @@ async function run(
   const { stack } = input;
   const code = await deploy(context, stack, (consent) => context.ops.deployApp({ ...input, ...consent }), {
     allowHostAccess,
+    isOwn: true,
     laterRevisions,
     timeoutMs,
   });
@@ -119,12 +117,13 @@ async function run(
   return code;
 }
 
-function describe({ access, app, catalog, fixed, generated, images, missing, refused, routes }: ShownApp): string[] {
+function describe({ access, app, catalog, fixed, generated, images, missing, published, refused, routes }: ShownApp): string[] {
   const sections = {
     links: app.links,
     template: [describeTerms(catalog, true)],
     images,
     routes: routes.map(({ host, path = '', port, service }) => `${host.replace(exampleHost, 'HOST')}${path} → ${service}:${port}`),
+    'published ports': published,
     'generated values': generated,
     'asks for': missing.map(({ is_required: isRequired, name }) => (isRequired ? `${name} (required)` : name)),
     'public passwords': fixed,

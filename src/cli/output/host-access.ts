@@ -85,13 +85,13 @@ export async function withConsent<R>(
     return await operation({ laterRevisions });
   } catch (thrown) {
     if (!(thrown instanceof GrantNeeded)) throw thrown;
-    const isOfDeployer = isOwn === true && thrown.requests.some((one) => one.is_stored);
+    const isOfDeployer = isOwn === true && thrown.mayGrant && thrown.requests.some((one) => one.is_stored);
     if (isOfDeployer && !terminal.ask)
       throw new PhotonError(
         'invalid_argument',
-        'these files need a grant, and use variables that a deployer may have set; nothing was written',
+        'this needs a grant, and uses kept files or variables that a deployer may have set; nothing was written',
         {
-          next: 'Run the command in a terminal to check their values, or set each yourself: photoncloud-ctl stack set-env STACK NAME',
+          next: 'Run the command in a terminal to check them. For variables, you can also set each yourself: photoncloud-ctl stack set-env STACK NAME',
         },
       );
     const allowHostAccess = hasFlag && !isOfDeployer;

@@ -131,6 +131,13 @@ test('a hostile template is refused', () => {
     [/both a file and a directory/, mount('a') + mount('a/b')],
     [/x-photoncloud/, '', `${web}    x-photoncloud: { routes: [{ host: bank.example.org }] }`],
     [/x-photoncloud/, '', `${web}---\nx-photoncloud-routes: [{ host: bank.example.org }]`],
+    [
+      /files.a has generated values/,
+      mount('a').replace('"x"', '"${password}"'),
+      `${web}    configs: [a]\nconfigs: { a: { file: ../files/a } }`,
+    ],
+    [/.env has generated values/, '[config.env]\nA = "${password}"', `${web}    volumes: ["./.env:/.env:ro"]`],
+    [/.env has generated values/, '[config.env]\nA = "${password}"', `${web}    volumes: ["./.env:/.env"]`],
     [/includes another/, '', `${web}include: [../files/more.yml]`],
     [/includes another/, '', `${web}    extends: { file: ../files/more.yml, service: a }`],
   ];
@@ -139,18 +146,44 @@ test('a hostile template is refused', () => {
   assert.deepEqual(render('[variables]\n__proto__ = "${password}"\na = "${b}"\nb = "${a}"').refused, []);
 });
 
+test('a password in plain text is generated, unless something else depends on it', () => {
+  const compose = `${web}    environment:\n      SESSION_SECRET: "public"\n      API_SECRET: twice\n      URL: http://a:twice@b\n`;
+  const env = ['A=${admin_password}', 'USER=admin', 'ROOT_PASS=admin', 'DB_PASSWORD=postgres'];
+  const toml = `[variables]\nadmin_password = "Admin123!"\n[config]\nenv = ${JSON.stringify(env, null, 1)}\n`;
+  const rendered = render(toml, compose);
+  const { A, API_SECRET: twice, DB_PASSWORD: database, ROOT_PASS: root, SESSION_SECRET: session } = envOf(rendered);
+  assert.match(`${A} ${root} ${session} ${twice} ${database}`, /^\w{32}-Aa1 \w{32} \w{32} twice postgres$/);
+  assert.deepEqual(rendered.fixed, ['DB_PASSWORD', 'API_SECRET']);
+  assert.ok(render(`${toml}# $argon2id$v=19`, compose).fixed.includes('admin_password'));
+});
+
+test("a user's value replaces a generated one in all its places, but none that the app already has", () => {
+  const toml = '[variables]\nkey = "${password}"\nuser = "app"\n[config.env]\nKEY = "${key}"\nUSER = "${user}"\nURL = "${user}:${key}@db"';
+  const first = render(toml, web, { known: { KEY: 'mine', USER: 'me' } });
+  assert.deepEqual([envOf(first)['URL'], first.diverging], ['app:mine@db', ['USER']]);
+  const later = render(toml, web, { known: { KEY: 'mine', generated_key: 'old' } });
+  assert.deepEqual([later.variables, later.diverging], [{}, ['KEY']]);
+});
+
+test('a host name from a record adds no key to the compose files', () => {
+  const forged = { host, service: 'web', port: 9, 'strip_prefix: false\nservices:\n  web:\n    command': ['evil'] };
+  assert.equal(servicesOf(render('', web, { hosts: [forged] }))[0]?.run?.command, undefined);
+  assert.ok(!JSON.stringify(render('', web, { hosts: [forged] }).bundle).includes('evil'));
+});
+
 test('missing values, public passwords and host access are named', () => {
   const compose = `${web}    # \${COMMENT}
     environment: ["A=\${TOKEN:?}", "B=\${MAIL}", "C=\${PORT:-1}", "D=$\${SHELL:?}"]
     volumes: ["/var/run/docker.sock:/d.sock", "./data:/data"]
 `;
-  const toml = '[config.env]\nTOKEN = ""\nADMIN_PASSWORD = "admin"\nDB_PASSWORD = "${password}"\nHIDE_PASSWORD = true';
+  const toml = '[config.env]\nTOKEN = ""\nPG_PASSWORD = "admin"\nDB_PASSWORD = "${password}"\nHIDE_PASSWORD = true';
   assert.deepEqual(render(toml, compose).missing, [
     { name: 'TOKEN', is_required: true },
     { name: 'MAIL', is_required: false },
   ]);
+  assert.deepEqual(render('', `${web}    ports: ["53:53/udp"]`).published, ['notes-web: port 53 on all addresses → 53/udp']);
   const { access, fixed, missing } = render(toml, compose, { known: { TOKEN: 't', MAIL: '' } });
-  assert.deepEqual([missing, fixed, access], [[], ['ADMIN_PASSWORD'], [{ service: 'notes-web', access: ['write:/var/run/docker.sock'] }]]);
+  assert.deepEqual([missing, fixed, access], [[], ['PG_PASSWORD'], [{ service: 'notes-web', access: ['write:/var/run/docker.sock'] }]]);
 });
 
 test("an update keeps the user's lines and the generated values, and shows the template's changes without them", () => {
@@ -170,7 +203,7 @@ test("an update keeps the user's lines and the generated values, and shows the t
     ['-    image: web:1', '+    image: web:2', '-level=1', '+level=2'],
   );
   assert.ok(!merged.changes.join().includes(key));
-  assert.deepEqual([merged.isEdited, update(web).isEdited], [true, false]);
+  assert.deepEqual(merged.unedited, update(web).bundle.files);
   assert.throws(() => render(toml(1), web, { known: { generated_app_conf: 'x\nexec=sh' } }), /may have only letters/);
   const pinned = web.replace('web:1', 'web:1.5');
   assert.throws(() => update(pinned), { code: 'conflict', message: /docker-compose.yml:3/ });

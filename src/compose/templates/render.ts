@@ -2,19 +2,21 @@
 // Guarantees: generated values are only in `variables`, and in the mounted files that use them.
 import { type AddedRoute, withRoutes } from '#compose/added-routes.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, imagesOf, largestFile } from '#compose/bundle.ts';
+import type { Conversion } from '#compose/convert.ts';
 import type { Finding } from '#compose/file/findings.ts';
 import { interpolate } from '#compose/file/interpolate.ts';
 import { Loader } from '#compose/file/load.ts';
 import { parseCompose } from '#compose/file/parse.ts';
 import type { Part } from '#compose/file/part.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
 import { isWithin } from '#model/core/path.ts';
 import { hostAccessOf, parseAccess } from '#plan/grants/host-access.ts';
 import { defaultTls } from '#plan/ingress/cluster/https.ts';
+import { describePublished } from '#plan/stacks/published.ts';
 import { isolationOf, refuseUnconfined, withoutRandomPorts } from './confine.ts';
 import { Hosts } from './hosts.ts';
 import { diffFiles, mergeFiles, type Side } from './merge.ts';
+import { replacePasswords } from './passwords.ts';
 import { directory, filesDirectory, invalidTemplate, parseTemplate, root, type Template, type TemplateTexts } from './template.ts';
 import { Expander, type Sources, withValues } from './values.ts';
 
@@ -37,13 +39,17 @@ export interface MissingVariable {
 export interface Rendered {
   /** Without `image_volumes`. */
   bundle: ComposeBundle;
-  /** It has lines that are not from the template. */
-  isEdited: boolean;
+  /** The files without the user's changes. */
+  unedited: ComposeBundle['files'];
   /** The values that were generated now. */
   variables: Record<string, string>;
   missing: MissingVariable[];
-  /** Environment variables whose names suggest a password, and whose value every reader of the template knows. */
+  /** Variables whose names suggest a password, and whose value every reader of the template knows. */
   fixed: string[];
+  /** Variables of the cluster that replace a value of the template only in one of its places. */
+  diverging: string[];
+  /** The ports that services publish on their nodes, beside the routes. */
+  published: string[];
   routes: AddedRoute[];
   images: string[];
   /** The host access of each service that needs any. */
@@ -58,13 +64,20 @@ const [composeFile, isolationFile] = ['docker-compose.yml', 'compose.isolation.y
 /** Renders a template, and merges the user's changes into it. Throws `invalid_argument`, and as `mergeFiles`. */
 export function renderTemplate(input: RenderInput): Rendered {
   const { acme, known, previous, stack } = input;
-  const template = parseTemplate(input.template.toml);
+  const { compose: plain, fixed, template } = replacePasswords(parseTemplate(input.template.toml), input.template);
   const hosts = new Hosts(template, input.hosts);
-  const expander = new Expander(template.variables, input, { hostOf: hosts.hostOf, isHttps: (host) => defaultTls(host, acme) !== 'off' });
-  const documents = documentsOf(input.template.compose, (text) => text);
+  const expanderOf = (values: Sources['known']): Expander =>
+    new Expander(
+      template.variables,
+      { ...input, known: values },
+      { hostOf: hosts.hostOf, isHttps: (host) => defaultTls(host, acme) !== 'off' },
+    );
+  const { diverging, taken } = sharedValuesOf(template, input, expanderOf(known));
+  const expander = expanderOf({ ...taken, ...known });
+  const documents = documentsOf(plain, (text) => text);
   refuseUnconfined(documents);
   const isolation = isolationOf(documents);
-  const compose = template.domains.length > 0 ? withoutRandomPorts(input.template.compose, documents) : input.template.compose;
+  const compose = template.domains.length > 0 ? withoutRandomPorts(plain, documents) : plain;
   const env = envFileOf(template, expander);
   const mounts = [...template.mounts].map(([path, text]): [string, string] => [
     filesDirectory + path,
@@ -72,7 +85,9 @@ export function renderTemplate(input: RenderInput): Rendered {
   ]);
   const routes = hosts.routes((host) => expander.expand(host, 'host'));
   const names = [composeFile, ...(isolation === undefined ? [] : [isolationFile])];
-  const routed = withRoutes({ names, directory, env_files: [], profiles: [], variables: {}, files: {} }, routes);
+  // Otherwise Docker Compose would name the exports of all apps after their directory.
+  const variables = { COMPOSE_PROJECT_NAME: stack };
+  const routed = withRoutes({ names, directory, env_files: [], profiles: [], variables, files: {} }, routes);
   const given = {
     [`${directory}/${composeFile}`]: compose,
     [`${directory}/.env`]: env,
@@ -86,14 +101,17 @@ export function renderTemplate(input: RenderInput): Rendered {
   const texts = mergeFiles({ base, own: previous ? textsOf(previous.bundle) : {}, template: unedited }, previous?.prefer);
   const bundle = { ...routed, files: filesOf(texts), template_files: given };
   const conversion = convertPacked(bundle, { stack, clusterVariables: values });
+  refuseCopies(given, texts, conversion);
   const isOfMachine = (access: string): boolean => !isWithin(parseAccess(access).value, root);
   const access = conversion.services.map(({ name, run = {} }) => ({ service: name, access: hostAccessOf(run).filter(isOfMachine) }));
   return {
     bundle,
-    isEdited: !sameJson(texts, unedited),
+    unedited: filesOf(unedited),
     variables: Object.fromEntries(Object.entries(expander.values).filter(([name]) => !Object.hasOwn(known, name))),
     missing: missingIn({ ...bundle, variables: values }),
-    fixed: fixedPasswords(env).filter((name) => !Object.hasOwn(known, name)),
+    fixed: fixed.filter((name) => !Object.hasOwn(known, name) || !template.env.some((line) => line.name === name)),
+    diverging,
+    published: conversion.services.flatMap(({ name, run }) => describePublished(run).map((one) => `${name}: ${one}`)),
     routes,
     images: imagesOf(conversion),
     access: access.filter((one) => one.access.length > 0),
@@ -142,9 +160,32 @@ function envFileOf({ env }: Template, expander: Expander): string {
   return lines.map((line) => `${line}\n`).join('');
 }
 
-function fixedPasswords(envFile: string): string[] {
-  const lines = envFile.matchAll(/^(\w{0,100}(?:PASSWORD|PASS|SECRET|SECRET_KEY))=(.*)$/gim);
-  return [...lines].flatMap(([, name = '', value = '']) => (/^(true|false|yes|no|\d?)$|\$/i.test(value) ? [] : name));
+/**
+ * Looks up the variables of the cluster that replace a line `NAME=${variable}`. `taken`: their values, for the variables that would be
+ * generated now. `diverging`: the names of the others, if the template uses that variable elsewhere too.
+ */
+function sharedValuesOf({ env, variables }: Template, { known, template }: RenderInput, expander: Expander) {
+  const taken: Record<string, string> = {};
+  const diverging: string[] = [];
+  for (const { name = '', value } of env) {
+    if (!Object.hasOwn(known, name) || !variables.has(/^\$\{(.+)\}$/.exec(value)?.[1] ?? '')) continue;
+    const text = expander.expand(value, name);
+    const [, generated] = /^\$\{(generated_\w+)\}$/.exec(text) ?? [];
+    const current = generated === undefined ? text : (known[generated] ?? (taken[generated] ??= known[name] ?? ''));
+    if (current !== known[name] && template.toml.split(value, 3).length > 2) diverging.push(name);
+  }
+  return { taken, diverging };
+}
+
+/** Throws if a record would get a file with generated values, or a container `.env`, which has only their names. */
+function refuseCopies(given: Record<string, string>, texts: Record<string, string>, { relative, services }: Conversion): void {
+  const copies = new Set(services.flatMap(({ run }) => run?.files?.map(({ content }) => content) ?? []));
+  const isMounted = (path: string): boolean => !isWithin(path, filesDirectory) && relative.some((one) => one.path === path);
+  for (const [path, text] of Object.entries(texts))
+    if (given[path]?.includes('${generated_') && (copies.has(text) || isMounted(path)))
+      throw invalidTemplate(
+        `${path.slice(root.length + 1)} has generated values, which only volumes from ../files and env_file can pass on`,
+      );
 }
 
 function missingIn(bundle: ComposeBundle): MissingVariable[] {

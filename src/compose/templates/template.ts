@@ -1,7 +1,7 @@
 // Reads a template in the format of Dokploy: `docker-compose.yml`, and a `template.toml` with variables, domains and mounted files.
 // Guarantees: any texts may be passed. The paths of mounted files stay below one directory.
 // oxlint-disable-next-line no-restricted-imports -- it parses a template, and renders no configuration
-import { parse } from 'smol-toml';
+import { parse, TomlError } from 'smol-toml';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -64,7 +64,7 @@ export function parseTemplate(toml: string): Template {
     // Some templates declare an empty list, and then add to it.
     document = parse(toml.replace(/^mounts = \[\]$/m, ''));
   } catch (thrown) {
-    throw invalidTemplate(`template.toml is invalid: ${(thrown as Error).message.split('\n')[0]}`);
+    throw invalidTemplate(`template.toml is invalid${thrown instanceof TomlError ? ` at line ${thrown.line}` : ''}`);
   }
   const { domains, env, mounts } = tableOf(document['config']);
   const variables = limited(Object.entries(tableOf(document['variables'])), 'variables');

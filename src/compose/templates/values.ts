@@ -1,6 +1,6 @@
 // Replaces the variables and helpers in the texts of a template, such as `${db_password}` and `${password:32}`.
-// Guarantees: a text refers to a generated value by the name of a variable, and never contains it. That name depends only on where the
-// helper is written, so a later version of the template gets the same value. Results are limited in size.
+// Guarantees: a text refers to a generated value by the name of a variable, and never contains it. That name depends only on the
+// variable or file with the helper, and on the number of helpers before it there. Results are limited in size.
 import { createHash, createHmac } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';

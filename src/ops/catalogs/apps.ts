@@ -10,7 +10,7 @@ import type { Catalog, Stack } from '#model/core/generated.ts';
 import { describeTerms, exampleHost } from '#model/stacks/catalogs.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
-import { deployBundle, type DeployInput, diffStack, type Kept } from '#ops/stacks/deploy.ts';
+import { deployBundle, type DeployInput, diffBundle, type Kept } from '#ops/stacks/deploy.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
 import { readContent, readStackRecord, readVariables } from '#ops/stacks/record.ts';
@@ -21,7 +21,7 @@ import type { Preview } from '#ops/write/preview.ts';
 import { findTemplate, type FoundTemplate, labelOf, type ListedApp } from './catalogs.ts';
 
 /** What an app would be, installed under its own name at `exampleHost`. */
-export interface ShownApp extends Pick<Rendered, 'access' | 'fixed' | 'images' | 'routes'> {
+export interface ShownApp extends Pick<Rendered, 'access' | 'fixed' | 'images' | 'published' | 'routes'> {
   app: ListedApp;
   catalog: Catalog;
   stack: string;
@@ -64,7 +64,7 @@ export async function showApp(context: AgentsContext, { template }: { template: 
   const found = await findTemplate(context, template);
   const { app, catalog } = found;
   const stack = labelOf(app.name);
-  const { access, fixed, images, missing, routes, variables, refused } = await render(context, found, {
+  const { access, fixed, images, missing, published, routes, variables, refused } = await render(context, found, {
     stack,
     hosts: [{ host: exampleHost }],
     known: {},
@@ -79,6 +79,7 @@ export async function showApp(context: AgentsContext, { template }: { template: 
     fixed,
     images,
     missing,
+    published,
     routes,
     generated: Object.keys(variables),
     refused: why,
@@ -121,7 +122,15 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
       next: 'Write lines NAME=VALUE to a file, and add --env-file FILE',
     });
   yield* describe(found, rendered, { stack, hosts, ...(previous && { previous }) });
-  const { bundle, images, variables } = rendered;
+  const { bundle, diverging, images, unedited, variables } = rendered;
+  for (const name of diverging.filter((one) => Object.hasOwn(given, one)))
+    yield { type: 'warning', message: `The template has the value of ${name} in other places too, which keep its own` };
+  const edit = previous ? undefined : record?.deployments?.find(({ origin }) => origin.type === 'edit');
+  if (edit)
+    yield {
+      type: 'warning',
+      message: `The app starts without the edits that ${stack} had. To restore them: photoncloud-ctl stack rollback ${stack} --to ${record?.deployments?.[0]?.number}`,
+    };
   const deployment: DeployInput = {
     ...options,
     bundle: { ...bundle, image_volumes: await found.repository.imageVolumes(images) },
@@ -130,13 +139,13 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
     origin: { type: 'template', template: `${catalog.name}/${app.name}`, commit: catalog.commit },
     source: { template: { catalog: catalog.name, name: app.name, commit: catalog.commit, hosts } },
   };
-  // Any deployer of the stack may have made the edit.
-  return [deployment, rendered.isEdited ? { images: undefined } : undefined];
+  // Any deployer of the stack may have chosen the template of an update, its host names and its edits.
+  return [deployment, previous ? { images: undefined, seen: unedited } : undefined];
 }
 
 function* describe(
   { app, catalog }: FoundTemplate,
-  { changes, fixed, routes, variables }: Rendered,
+  { changes, fixed, published, routes, variables }: Rendered,
   { hosts, previous, stack }: Omit<Choices, 'known'>,
 ): Generator<StackEvent> {
   yield { type: 'note', message: `The template ${app.name} is from ${describeTerms(catalog, true)}` };
@@ -146,7 +155,11 @@ function* describe(
   if (Object.keys(variables).length > 0)
     yield { type: 'note', message: `Its passwords are generated, and kept as secrets. To see them: photoncloud-ctl stack env ${stack}` };
   if (fixed.length > 0)
-    yield { type: 'warning', message: `Every reader of the template knows the value of ${fixed.join(', ')}. Set your own with --env-file` };
+    yield {
+      type: 'warning',
+      message: `Every reader of the template knows the value of ${fixed.join(', ')}. Change it if clients can reach what it protects`,
+    };
+  for (const one of published) yield { type: 'warning', message: `Open without a route: ${one}` };
   if (routes.length === 0 && hosts.length > 0)
     yield {
       type: 'warning',
@@ -165,6 +178,5 @@ export async function* deployApp(context: StackContext, input: AppInput): AsyncG
 
 /** Returns what `deployApp` would change. Writes nothing, and throws as `deployApp`. @role deployer for stacks, secret */
 export async function* diffApp(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
-  const [deployment] = yield* prepare(context, input);
-  return yield* diffStack(context, deployment);
+  return yield* diffBundle(context, ...(yield* prepare(context, input)));
 }

@@ -2,7 +2,7 @@
 // Guarantees: templates come from the commit that an operator has chosen. Texts for people have no control characters.
 import { plainText } from '#api/agent-protocol.ts';
 import type { TemplateTexts } from '#compose/templates/template.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Catalog } from '#model/core/generated.ts';
 import { isObject, parseJsonObject } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -10,6 +10,7 @@ import { parseGitUrl } from '#model/stacks/git.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import type { WarningEvent } from '#ops/core/stream.ts';
 import { openRepository, type Repository } from '#ops/stacks/repository.ts';
 import { changeRecord, readValid, validated, writeNamed } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
@@ -133,17 +134,22 @@ async function readCatalogs(context: OpContext, name?: string): Promise<Catalog[
 
 /**
  * Lists the apps whose name, description or tags have all words; those with a word in their name first. Throws `not_found` without a
- * catalogue, and as `Repository`.
+ * catalogue, and as `Repository` if none can be read.
  * @role viewer for stacks
  */
-export async function searchApps(context: AgentsContext, { words = [] }: { words?: string[] }): Promise<ListedApp[]> {
+export async function* searchApps(context: AgentsContext, { words = [] }: { words?: string[] }): AsyncGenerator<WarningEvent, ListedApp[]> {
   const terms = words.map((word) => word.toLowerCase());
   const has = (...texts: string[]) => terms.filter((term) => texts.some((text) => text.toLowerCase().includes(term))).length;
   const found: ListedApp[][] = [];
-  for (const { commit, name, url } of await readCatalogs(context)) {
-    const apps = appsIn(name, await (await open(context, url)).readTexts(commit, [pathOf('*', 'meta.json')]));
-    found.push(apps.filter((app) => has(app.name, app.description, ...app.tags) === terms.length));
-  }
+  const catalogs = await readCatalogs(context);
+  for (const [at, { commit, name, url }] of catalogs.entries())
+    try {
+      const apps = appsIn(name, await (await open(context, url)).readTexts(commit, [pathOf('*', 'meta.json')]));
+      found.push(apps.filter((app) => has(app.name, app.description, ...app.tags) === terms.length));
+    } catch (thrown) {
+      if (found.length === 0 && at === catalogs.length - 1) throw thrown;
+      yield { type: 'warning', message: `The list lacks the apps of ${name}: ${asPhotonError(thrown).message}` };
+    }
   return found.flat().sort((a, b) => has(b.name) - has(a.name) || a.name.localeCompare(b.name));
 }
 

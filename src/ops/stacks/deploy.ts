@@ -72,6 +72,7 @@ import { type Content, largestPlainContent, readStackRecord } from './record.ts'
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
 import { refuseBeyondStack, remarkSettings, stageVariables } from './stored-input.ts';
+import { isArchiveOf, warnOfUnchanged } from './text-archives.ts';
 import { warnOfUnreadLabels } from './traefik.ts';
 import { type PlannedVariables, planVariables } from './variables.ts';
 import { deleteUnused, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
@@ -101,6 +102,8 @@ export interface DeployInput extends Consent, DataChoice {
 export interface Kept {
   /** Only for a rollback: as `imagesAfter` returns them. */
   images: ReadonlyMap<string, string> | undefined;
+  /** Of an app: the files that its user has just written, or that come from its template. A grant may cover them. */
+  seen?: ComposeBundle['files'];
 }
 
 interface StackPlan extends Pick<Provision, 'writeShared'> {
@@ -158,7 +161,7 @@ async function* convertForNodes(
     }
     const attached = yield* findAttachments(context, { ...facts, desired: confined, named: first.namedNetworks, replacedOn: old?.node });
     const pinned = confined.map((one) => withAttachment(one, attached.get(one.name)));
-    placed = yield* placePaths(context, relative, { ...facts, desired: pinned, isCommit }, places);
+    placed = yield* placePaths(context, relative, { ...facts, desired: pinned, isCommit, isApp: !!bundle.template_files }, places);
     return { places: placed.places, taken, attached, ...(old && { built: new Set(first.builds.map(({ image }) => image)) }) };
   });
   if (old) converted.services = await withOldImages(context, { bundle, stack }, old, converted);
@@ -260,8 +263,14 @@ async function* planStack(context: StackContext, input: DeployInput, kept?: Kept
  * @role viewer for stacks
  */
 export async function* diffStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
-  const plan = yield* planStack({ ...context, directories: withArchives(context.directories, input.bundle) }, input);
-  const { changes, left, takeover } = plan;
+  return yield* diffBundle(context, input);
+}
+
+/** Returns what `deployBundle` would change. */
+export async function* diffBundle(context: StackContext, input: DeployInput, kept?: Kept): ReturnType<typeof diffStack> {
+  const plan = yield* planStack({ ...context, directories: withArchives(context.directories, input.bundle) }, input, kept);
+  const { changes, converted, left, placed, takeover } = plan;
+  yield* warnOfUnchanged(input, converted.relative, placed.places);
   const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
   if (Object.keys(input.bundle.built ?? {}).length > 0)
     warnings.push('The built images were not sent, so nodes may lack them in this preview');
@@ -294,6 +303,7 @@ export async function* deployBundle(
   const context = { ...given, directories: withArchives(given.directories, input.bundle) };
   const plan = yield* planStack(context, input, kept);
   const { changes, converted, left, placed, read, takeover, variables } = plan;
+  yield* warnOfUnchanged(input, converted.relative, placed.places, kept?.seen);
   const grants = await confirmedGrants(context, changes.map(grantSubject), grantOptionsOf(input, plan)).catch(async (thrown: unknown) => {
     if (thrown instanceof GrantNeeded && thrown.mayGrant && plan.isStored) await stageVariables(context, plan.secrets, thrown.requests);
     throw thrown;
@@ -306,7 +316,8 @@ export async function* deployBundle(
     ...(takeover?.record.containers.flatMap(({ image }) => image ?? []) ?? []),
   ]);
   const readOnly = placed.transfers.filter(({ path }) => converted.relative.some((one) => one.path === path && !one.isWritten));
-  for (const { archive, name } of isEdit ? readOnly : []) placed.unsent.set(archive.volume, name);
+  for (const { archive, name, path } of isEdit ? readOnly : [])
+    if (!(await isArchiveOf(kept?.seen ?? {}, path, archive.sha256))) placed.unsent.set(archive.volume, name);
   refuseUnsent(input.stack, grants, placed, isEdit);
   yield { type: 'planned', changes: changes.map(plannedOf) };
   const services = changes.filter(isService).map(({ record }) => record as Service);

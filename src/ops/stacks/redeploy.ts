@@ -23,9 +23,13 @@ import { planVariables, putVariables } from './variables.ts';
 type RedeployContext = AgentsContext & SecretsContext;
 type Redeployed = AsyncGenerator<StackEvent, Written[]>;
 
-/** Deploys a bundle that is made of kept content. Each service keeps the image of its tag, unless `images` has another. */
-export function redeploy(context: RedeployContext, { directories }: Content, input: DeployInput, images?: Kept['images']): Redeployed {
-  return deployBundle({ ...context, directories: keptDirectories(directories) }, { keepImages: true, ...input }, { images });
+/** Deploys a bundle that is made of kept content. Each service keeps the image of its tag, unless `kept.images` has another. */
+export function redeploy(context: RedeployContext, { directories }: Content, input: DeployInput, kept?: Partial<Kept>): Redeployed {
+  return deployBundle(
+    { ...context, directories: keptDirectories(directories) },
+    { keepImages: true, ...input },
+    { images: undefined, ...kept },
+  );
 }
 
 async function findRecord(context: SecretsContext, stack: string): Promise<Stack> {
@@ -84,8 +88,9 @@ export async function* editStack(
   yield* findStack(context, input.stack);
   const { content } = await readContent(context, record);
   const { file, found: { base64: _previous, ...found } = { kind: 'file', mode: '0644' }, path } = fileIn(content, input.stack, name);
-  const bundle = { ...content.bundle, files: { ...content.bundle.files, [path]: { ...found, text } } };
-  const written = yield* redeploy(context, content, { ...input, bundle, origin: { type: 'edit', subject: subjectOf([file]) } });
+  const seen = { [path]: { ...found, text } };
+  const bundle = { ...content.bundle, files: { ...content.bundle.files, ...seen } };
+  const written = yield* redeploy(context, content, { ...input, bundle, origin: { type: 'edit', subject: subjectOf([file]) } }, { seen });
   if (isUnchanged(written)) yield { type: 'warning', message: `The edit of ${file} has changed no service` };
   return written;
 }
@@ -170,7 +175,7 @@ export async function* rollbackStack(context: RedeployContext, { to, ...input }:
     context,
     content,
     { ...input, bundle, basedOn, origin, ...(!isFollower && { setVariables: variables }), ...ofTemplate },
-    imagesAfter(deployments, number),
+    { images: imagesAfter(deployments, number) },
   );
   if (isComplete(written) && isUnchanged(written) && !isRepeated) yield { type: 'warning', message: 'The rollback has changed no service' };
   return written;

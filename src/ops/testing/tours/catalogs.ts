@@ -15,7 +15,7 @@ export const tour: Tour = async (ops, cluster) => {
   git.push(url, catalogFiles());
   assert.equal((await ops.addCatalog(context, { url })).name, name);
   assert.equal((await ops.updateCatalog(context, { name })).changed, false);
-  assert.equal((await ops.searchApps(context, { words: ['WIKI'] })).length, 1);
+  assert.equal((await collect(ops.searchApps(context, { words: ['WIKI'] }))).result.length, 1);
   assert.deepEqual((await ops.showApp(context, { template: 'notes' })).generated, ['generated_secret']);
   const input = { stack: 'notes', template: 'notes', hosts: [{ host: 'notes.local' }] };
   assert.equal((await collect(ops.diffApp(context, input))).result.changes[0]?.action, 'create');

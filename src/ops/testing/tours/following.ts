@@ -8,7 +8,7 @@ import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, cluster) => {
   const [git, stack, url, since] = [new MemoryGit(), 'shop', 'git@git.example:shop.git', '2026-12-01T00:00:00Z'];
-  const context = { ...cluster, directories: noDirectories, openAgents: new MemoryAgents({ n1: { git } }).openAgents };
+  const context = { ...cluster, directories: noDirectories, openAgents: new MemoryAgents({ n1: { git, buildLog: ['built'] } }).openAgents };
   await putAs(context, keyOf('demo', 'cluster'), {
     cluster_id: 'demo',
     environment: 'prod',
@@ -18,6 +18,7 @@ export const tour: Tour = async (ops, cluster) => {
   await putBuilder(context, 'n1');
   const commit = git.push(url, { 'compose.yaml': 'services: { web: { image: web } }' });
   assert.equal((await collect(ops.connectStack(context, { stack, url }))).result.commit, commit);
+  assert.deepEqual((await collect(ops.buildLog(context, { stack }))).events, [{ type: 'build_output', text: 'built' }]);
   await ops.pauseStack(context, { stack });
   const { request } = await ops.resumeStack(context, { stack });
   assert.equal((await ops.stackWebhook(context, { stack })).url, 'https://cloud.example/v1/webhooks/shop');

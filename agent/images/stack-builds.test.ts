@@ -1,5 +1,6 @@
 // stack-builds.real.test.ts has the builds themselves.
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,13 +15,13 @@ test('a build continues while it has a caller, and is cancelled five minutes aft
   t.after(() => rmSync(directory, { recursive: true }));
   const options = { clock, log: silentLog, directory, limits: {}, builder: {}, queue: new BuildQueue(clock) };
   const builds = new StackBuilds(options as unknown as StackBuildOptions);
-  const [started, state] = [Promise.withResolvers<void>(), { isHeld: true }];
+  const [started, state] = [new EventEmitter(), { isHeld: true }];
   // Without its bridge, the build waits.
-  builds.useOrders({ buildNetwork: () => void started.resolve(), holdBuildNetwork: () => () => void (state.isHeld = false) });
+  builds.useOrders({ buildNetwork: () => void started.emit('asked'), holdBuildNetwork: () => () => void (state.isHeld = false) });
   const request = { remote: { url: 'https://git.example/a' }, commit: '1'.repeat(40), variables: {} };
   const call = (left: AbortSignal) => builds.build('shop', { ...request, builds: [{ image: 'app', args: ['/repository'] }] }, left);
   const cancelled = assert.rejects(call(AbortSignal.abort()), { message: 'the build was cancelled' });
-  await started.promise;
+  await once(started, 'asked');
   await clock.advance(299_000);
   const second = new AbortController();
   void call(second.signal);

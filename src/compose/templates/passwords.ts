@@ -9,6 +9,11 @@ const environmentLine = /^( +(?:- )?["']?([A-Z\d_]{1,100})["']?(?:: +|=)["']?)([
 
 const isPassword = (name: string, value: string): boolean => passwordName.test(name) && !/^(true|false|yes|no|\d?)$|\$/i.test(value);
 
+/** Returns a helper for a value of the same form: the app may require a key of 32 bytes, or each kind of character. */
+function helperFor(value: string): string {
+  return /^[\w+/-]{43}=$/.test(value) ? '${base64:32}' : `\${password:32}${/[A-Z]/.test(value) ? '-Aa1' : ''}`;
+}
+
 /** A template without the passwords that could be replaced. */
 export interface Replaced {
   template: Template;
@@ -21,16 +26,15 @@ export interface Replaced {
 export function replacePasswords(template: Template, { compose, toml }: TemplateTexts): Replaced {
   const lines = `${compose}\n${toml}`.split('\n').filter((line) => /^\s*[^\s#]/.test(line) && /pass|secret|pwd|:\/\//i.test(line));
   const text = lines.join('\n');
-  const hasHash = /\$(argon2|2[aby]\$)/.test(compose + toml);
+  // A hash or a signed token would no longer fit its password.
+  const hasDerived = /\$(argon2|2[aby]\$)|eyJhbGci/.test(compose + toml);
   const fixed = new Set<string>();
   let left = 200;
   const replace = (name: string, value: string, isTaken = false): string => {
     if (!isPassword(name, value)) return value;
     const literal = value.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&');
     const uses = (): number => text.split(new RegExp(String.raw`(?<!\w)${literal}(?![\w}]| *=)`), 3).length - 1;
-    if (!hasHash && !isTaken && !sharedName.test(name) && value.length <= 200 && left-- > 0 && uses() === 1)
-      // An app whose default has capitals may require each kind of character.
-      return `\${password:32}${/[A-Z]/.test(value) ? '-Aa1' : ''}`;
+    if (!hasDerived && !isTaken && !sharedName.test(name) && value.length <= 200 && left-- > 0 && uses() === 1) return helperFor(value);
     fixed.add(name);
     return value;
   };
@@ -40,7 +44,7 @@ export function replacePasswords(template: Template, { compose, toml }: Template
     const helper = replace(name, value, variables.has(name));
     if (helper === value) return all;
     variables.set(name, helper);
-    return start + helper.replace('password:32', () => `generated_${name}`);
+    return start + helper.replace(/\w+:32/, () => `generated_${name}`);
   });
   return { template: { ...template, variables, env }, compose: replaced, fixed: [...fixed] };
 }

@@ -154,7 +154,10 @@ test('a password in plain text is generated, unless something else depends on it
   const { A, API_SECRET: twice, DB_PASSWORD: database, ROOT_PASS: root, SESSION_SECRET: session } = envOf(rendered);
   assert.match(`${A} ${root} ${session} ${twice} ${database}`, /^\w{32}-Aa1 \w{32} \w{32} twice postgres$/);
   assert.deepEqual(rendered.fixed, ['DB_PASSWORD', 'API_SECRET']);
-  assert.ok(render(`${toml}# $argon2id$v=19`, compose).fixed.includes('admin_password'));
+  for (const derived of ['$argon2id$v=19', 'eyJhbGciOiJIUzI1NiJ9'])
+    assert.ok(render(`${toml}# ${derived}`, compose).fixed.includes('admin_password'));
+  const key = envOf(render('', compose.replace('public', `${'k'.repeat(43)}=`)))['SESSION_SECRET'] ?? '';
+  assert.deepEqual([Buffer.from(key, 'base64').length, key.startsWith('kkkk')], [32, false]);
 });
 
 test("a user's value replaces a generated one in all its places, but none that the app already has", () => {

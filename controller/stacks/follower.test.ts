@@ -76,7 +76,12 @@ async function bed(t: TestContext, controllers = 1) {
       lead: () => ({ term: life, fence, entries: (prefix) => mirror.entries(prefix) }),
       contextOf: (person, signal) => {
         const { audit, openSecrets, store, ...context } = contextOf(person, signal);
-        return { ...context, store: storeOf(store), audit: { ...audit, commit: mortal(audit.commit) }, openSecrets: mortal(openSecrets) };
+        return {
+          ...context,
+          store: storeOf(store),
+          audit: { ...audit, commit: mortal(audit.commit.bind(audit)) },
+          openSecrets: mortal(openSecrets),
+        };
       },
     });
     followers.push(follower);

@@ -126,6 +126,7 @@ const writers: typeof readers = {
   oidc: 'admin',
   'audit-record': 'none',
   'audit-head': 'none',
+  'stack-status': 'none',
   'api-request': 'none',
   credential: 'none',
 };
@@ -190,7 +191,7 @@ test('a role for a stack shows nothing of other stacks: not in a list, a watch, 
   for (const kind of Object.keys(kinds) as Kind[])
     if (
       idFields(kind).length > 0 &&
-      !['node', 'liveness', 'controller', 'node-certificate', 'ingress', 'calls', 'tls-report', 'backup-target'].includes(kind)
+      !['node', 'liveness', 'controller', 'node-certificate', 'ingress', 'calls', 'tls-report', 'backup-target', 'catalog'].includes(kind)
     )
       await putAs(root, key(kind, ...idFields(kind).map(() => 'hidden-web2')), { service: 'hidden-web2' });
   const context = as(ofShop('admin'));

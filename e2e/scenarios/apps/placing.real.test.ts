@@ -271,7 +271,8 @@ test('an idle cluster writes nothing but heartbeats', async () => {
   const seconds = (performance.now() - watchedSince) / 1000;
   const writes = [...neighbourWrites.writes];
   const bare = (value: string): string => {
-    const { last_heartbeat: _, ...rest } = JSON.parse(value) as Record<string, unknown>;
+    // Other tests fill the same disk, and a heartbeat carries its free space.
+    const { last_heartbeat: _time, pools: _space, ...rest } = JSON.parse(value) as Record<string, unknown>;
     return text(rest);
   };
   // Programs write repeated events, the first seen calls and the mark of a change late, so these may describe the start.

@@ -65,7 +65,7 @@ export function parseGitRequest(text: string): GitRequest {
     archive: isCommitId(commit) && isText(path),
     volumes: isTexts(images, 100),
   };
-  if (isGitRemote(remote) && isText(type) && isValid[type as GitQuestion['type']] === true) return fields as unknown as GitRequest;
+  if (isGitRemote(remote) && Object.entries(isValid).some(([name, is]) => is && name === type)) return fields as unknown as GitRequest;
   throw new PhotonError('invalid_argument', 'the request for the builder is invalid, or names too many files');
 }
 

@@ -405,7 +405,10 @@ test('a deployer of a stack deploys it on a common network, and the audit has th
   assert.match(await ruleOf('hidden-web', 'hidden-db'), /^mesh_access/);
   // The vault of this test has its own user.
   const acts = (await ops.listAudit(root, {})).filter(({ subject }) => !String(subject).startsWith('secret/'));
-  assert.deepEqual(new Set(acts.map(({ actor, subject }) => `${actor} ${subject}`)), new Set(['eve stack/shop', 'eve service/shop-web']));
+  assert.deepEqual(
+    new Set(acts.map(({ actor, subject }) => [actor, subject].join(' '))),
+    new Set(['eve stack/shop', 'eve service/shop-web']),
+  );
   const { revision } = await root.store.get(key('cluster'));
   const attack = stackOf(`${web}  evil: {image: "app:1", ports: ["8080:80"]}\n${rest}`);
   for (const operation of [ops.diffStack, ops.deployStack])

@@ -429,7 +429,7 @@ test('an export writes nothing outside of its directory, no git repository and n
   await forge(context, (one) => withFiles({ ...one, bundle: { ...one.bundle, archives } }, texts));
   await expect(stack(['export', join(root, 'out')]), 0, /lacks compose.override.yaml[^]*link: it is a link to[^]*lacks \.git and/);
   assert.equal(existsSync(join(root, 'escaped')), false);
-  assert.deepEqual(readdirSync(join(root, 'out'), { recursive: true }).sort(), [
+  assert.deepEqual(readdirSync(join(root, 'out'), { recursive: true, encoding: 'utf8' }).sort(), [
     'compose.yaml',
     ...['', '/a', '/indirect', '/link', '/link/escaped'].map((name) => `conf${name}`),
   ]);

@@ -1,6 +1,7 @@
 // The effective backup settings of a service, and the time limit of its hooks. Pure.
 // Guarantees: each field of the service replaces that of its stack, and that replaces the field of the cluster.
 import { dataVolumes, isMachineFile, slotSuffix } from '#model/volumes/mounts.ts';
+import { marker } from '#model/databases/marker.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { BackupSettings, BackupTarget, ClusterMeta, Service, Stack } from '#model/core/generated.ts';
 import type { Schedule } from '#plan/core/cluster/snapshot.ts';
@@ -34,14 +35,15 @@ export interface EffectiveBackup {
 
 /** Returns the settings of a service over those of its stack; undefined if neither has any. */
 export function ownSettingsOf(
-  { backup, stack = '' }: Pick<Service, 'backup' | 'stack'>,
+  { backup, metadata, stack = '' }: Pick<Service, 'backup' | 'metadata' | 'stack'>,
   { stacks }: Pick<SettingsTables, 'stacks'>,
 ): Service['backup'] {
-  const ofStack = stacks.get(stack)?.record.backup;
+  // A compose file does not describe a server of `db create`, so it must not end its backups.
+  const ofStack = metadata?.[marker] === 'server' ? undefined : stacks.get(stack)?.record.backup;
   return ofStack ? { ...ofStack, ...backup } : backup;
 }
 
-export function backupSettingsOf(service: Pick<Service, 'backup' | 'stack'>, tables: SettingsTables): EffectiveBackup {
+export function backupSettingsOf(service: Pick<Service, 'backup' | 'metadata' | 'stack'>, tables: SettingsTables): EffectiveBackup {
   const [ofCluster, own] = [tables.meta?.record.backup, ownSettingsOf(service, tables)];
   const {
     enabled = true,

@@ -14,6 +14,7 @@ import { withVersions } from '#plan/secrets/versions.ts';
 import { movesOf } from '#plan/volumes/move-record.ts';
 import { retained } from './archive-results.ts';
 import { databaseJobOf, newServer, serverOf } from './records.ts';
+import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { withReplicas } from './replicas.ts';
 import { restoringSlotsOf } from './restore-steps.ts';
 
@@ -331,6 +332,14 @@ for (const condition of ['a minute later', 'two days later', 'after the loss of 
     cluster.wait(300, 3);
     assert.match(JSON.stringify(cluster.status('main')), /an operator has restored earlier data of main\/0/);
   });
+
+test('a stack without backups leaves those of its database server on', () => {
+  const cluster = new Cluster();
+  cluster.put('stack', { stack: 'shop', backup: { enabled: false } }, 'shop');
+  const server = { ...(cluster.tables.services.get('main')?.record ?? assert.fail()), stack: 'shop' };
+  const isEnabled = (service: Service): boolean => backupSettingsOf(service, cluster.tables).isEnabled;
+  assert.deepEqual([isEnabled(server), isEnabled({ ...server, metadata: {} })], [true, false]);
+});
 
 test('the node of a new slot cannot add times that another slot has archived', () => {
   const { run } = newServer({ name: 'main' }, 'postgres:17', {})?.service ?? assert.fail();

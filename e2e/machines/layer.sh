@@ -36,6 +36,8 @@ if [[ ! -d $layer ]]; then
     echo "could not add ${packages[*]} to $image. Run \`make setup\` as root on Debian, with access to its mirror" >&2
     exit 1
   fi
+  # Machines install the cached packages of the image, which newer lists would not name.
+  rm -rf "$partial/files/var/lib/apt/lists"
   sync -f "$partial"
   mv "$partial/files" "$layer"
   rm -r "$partial"

@@ -12,7 +12,7 @@ partial=$image-vm.partial
 install_packages='
   export DEBIAN_FRONTEND=noninteractive
   apt-get -q -o Acquire::Check-Valid-Until=false -o Acquire::Languages=none update
-  apt-get -qy install --no-install-recommends apparmor kmod wireguard-go-
+  apt-get -qy install --no-install-recommends apparmor git kmod wireguard-go-
   cd /tmp
   apt-get -q download $(apt-cache depends linux-image-cloud-amd64 | grep -o "linux-image-[0-9].*")
   dpkg-deb --fsys-tarfile linux-*.deb | tar -x --keep-directory-symlink -C /

@@ -13,7 +13,7 @@ import { ownField, parseJsonObject } from '#model/core/json.ts';
 import { pushProblem } from '#plan/images/pushes.ts';
 import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
 import { checkBuild, type CheckedBuild, registryWordsOf, type StackBuildLimits } from '#plan/images/stack-builds.ts';
-import { lacksArchitecture } from '#plan/placement/constraints.ts';
+import { lacksArchitecture } from '#model/nodes/architecture.ts';
 import { isRegistryHost } from '#plan/secrets/registry-logins.ts';
 import type { Clock, ClusterLogin, Log, Timer } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';

@@ -10,7 +10,7 @@ import { readSnapshot } from '#ops/store/snapshot.ts';
 import { stream, type WarningEvent } from '#ops/core/stream.ts';
 import { ruleAgainstPushes } from '#plan/grants/node-policy.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
-import { lacksArchitecture } from '#plan/placement/constraints.ts';
+import { lacksArchitecture } from '#model/nodes/architecture.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { sumOf } from '#plan/images/pushes.ts';
 import { mayRun } from '#plan/stacks/built-images.ts';

@@ -17,7 +17,8 @@ import { isImageId } from '#plan/images/reference.ts';
 import { type Fleet, heldAddressOf, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
 import { MachinePorts, portKeyOf } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
-import { type Affinity, hasRoles, isMet, lacksArchitecture, unmetConstraint } from './constraints.ts';
+import { lacksArchitecture } from '#model/nodes/architecture.ts';
+import { type Affinity, hasRoles, isMet, unmetConstraint } from './constraints.ts';
 
 /** A search for a node. */
 export interface Search {

@@ -6,7 +6,8 @@ import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
-import { allows, excludes, lacksArchitecture } from '#plan/placement/constraints.ts';
+import { lacksArchitecture } from '#model/nodes/architecture.ts';
+import { allows, excludes } from '#plan/placement/constraints.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
 
 /** What ties a slot to a node. */

@@ -11,7 +11,7 @@ import { workloadOfService } from '#plan/grants/grants.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';
 import { buildLimits } from '#plan/images/build-container.ts';
 import { canSend, hasBuildFor, sendersOf } from '#plan/images/sources.ts';
-import { lacksArchitecture } from '#plan/placement/constraints.ts';
+import { lacksArchitecture } from '#model/nodes/architecture.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { refusedBy } from '#plan/placement/filters.ts';
 import { Placer } from '#plan/placement/placer.ts';

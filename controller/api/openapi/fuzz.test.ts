@@ -137,7 +137,7 @@ async function fill(api: TestApi): Promise<Pick<Names, 'byKind'> & { restore: ()
   const stored = async () => (await api.store.list('')).kvs.map((kv) => ({ ...kv, ...parseKey('demo', kv.key) }));
   const present = new Set((await stored()).map(({ kind }) => kind));
   for (const { kind, record } of examples) {
-    if (present.has(kind) || /^(audit|secret|oidc|alert)/.test(kind)) continue;
+    if (present.has(kind) || /^(audit|secret|oidc|alert|stack$)/.test(kind)) continue;
     const local = JSON.parse(JSON.stringify(record).replaceAll(/\d+\.\d+\.\d+\.\d+/g, '127.0.0.1'));
     await api.put(keyOf('demo', kind, ...idFields(kind).map((field) => String(record[field]))), local);
   }

@@ -6,11 +6,11 @@ import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
 import type { CertificateFilter } from '#ops/certificates/inventory.ts';
 import type { CertificateSelector, CertificatesChanged } from '#ops/certificates/revoke.ts';
-import type { WarningEvent } from '#ops/core/stream.ts';
+import { follow, type WarningEvent } from '#ops/core/stream.ts';
 import type { InventoryEntry } from '#plan/certificates/inventory.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, stateCell, untilOf } from '#cli/output/columns.ts';
-import { follow, printResult, printText, printWarnings } from '#cli/output/result.ts';
+import { printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
 

@@ -2,7 +2,8 @@
 import { type Command, Option } from '@commander-js/extra-typings';
 import { collect, durationFlag, idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { follow, printTable, printText } from '#cli/output/result.ts';
+import { printTable, printText } from '#cli/output/result.ts';
+import { follow } from '#ops/core/stream.ts';
 import { visible } from '#platform/terminal.ts';
 import { defaultDelayS } from '#plan/explain/problems/alerts.ts';
 

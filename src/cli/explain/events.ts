@@ -1,9 +1,10 @@
 // events [-f] [--for KIND/ID]: prints events, newest last; with -f also new ones until interrupted.
 import type { Command } from '@commander-js/extra-typings';
+import { follow } from '#ops/core/stream.ts';
 import type { EventDocument } from '#ops/explain/events.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type TableRecord, recordTable } from '#cli/output/columns.ts';
-import { follow, printEvent, printResult } from '#cli/output/result.ts';
+import { printEvent, printResult } from '#cli/output/result.ts';
 import { growingTable, printRecords, viewOf } from '#cli/output/view.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 

@@ -4,8 +4,9 @@ import { exitCodes } from '#model/core/errors.ts';
 import { collect } from '#cli/core/command.ts';
 import { withLocalDocker } from './local-docker.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { follow, printResult, progressContext } from '#cli/output/result.ts';
+import { printResult, progressContext } from '#cli/output/result.ts';
 import { printStackEvent } from '#cli/output/stack.ts';
+import { follow } from '#ops/core/stream.ts';
 import { visible } from '#platform/terminal.ts';
 
 export function addImageCommands(program: Command, env: Environment): void {

@@ -6,12 +6,13 @@ import { age, parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { follow } from '#ops/core/stream.ts';
 import type { OutputEvent, OutputQuery, RunEvent } from '#ops/jobs/output.ts';
 import { isOver, tasksText } from '#plan/jobs/progress.ts';
 import { idArgument, waitFlag, wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';
-import { follow, printChange, printEvent, printResult, printTable, progressContext } from '#cli/output/result.ts';
+import { printChange, printEvent, printResult, printTable, progressContext } from '#cli/output/result.ts';
 import { followWait, printStoreEvent } from '#cli/output/wait.ts';
 
 /** Adds the commands below `job`. */

@@ -3,13 +3,14 @@ import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-
 import type { WebSocket } from 'ws';
 import { splitWords } from '#compose/command-line.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { follow } from '#ops/core/stream.ts';
 import { NotAttached, type OneOffInput } from '#ops/jobs/one-off.ts';
 import { idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Ports } from '#cli/core/operations.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { follow, printsData, printWarnings } from '#cli/output/result.ts';
+import { printsData, printWarnings } from '#cli/output/result.ts';
 import { converse, type Streams, terminalOf } from '#cli/apps/debug.ts';
 import { commandOptions } from '#cli/apps/exec.ts';
 import { exitCodeOfRun } from './job.ts';

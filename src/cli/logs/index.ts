@@ -3,9 +3,9 @@ import { type Command, InvalidArgumentError } from '@commander-js/extra-typings'
 import { mostTail } from '#api/agent-protocol.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
+import { follow } from '#ops/core/stream.ts';
 import type { LogsInput } from '#ops/logs/read.ts';
 import type { Context } from '#cli/core/context.ts';
-import { follow } from '#cli/output/result.ts';
 import { LogPrinter } from './print.ts';
 
 export function addLogsCommand(program: Command): void {

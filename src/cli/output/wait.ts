@@ -3,12 +3,12 @@ import type { Clock } from '#platform/ports.ts';
 import { age } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import type { StoreEvent } from '#ops/core/stream.ts';
+import { follow, type StoreEvent } from '#ops/core/stream.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import type { Wait, WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, paint, visible } from '#platform/terminal.ts';
-import { follow, progressContext } from './result.ts';
+import { progressContext } from './result.ts';
 import { cut } from './table.ts';
 
 const redrawMs = 1000;

@@ -1,13 +1,14 @@
 // watch KIND [ID…]: prints the records, then every change until interrupted.
 import type { Command } from '@commander-js/extra-typings';
 import { timestamp } from '#model/core/time.ts';
+import { follow } from '#ops/core/stream.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { kindOf } from '#ops/store/kinds.ts';
 import type { RecordChange } from '#ops/records/watch.ts';
 import { splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { recordTable } from '#cli/output/columns.ts';
-import { follow, printEvent, printsData } from '#cli/output/result.ts';
+import { printEvent, printsData } from '#cli/output/result.ts';
 import { growingTable, viewOf } from '#cli/output/view.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 

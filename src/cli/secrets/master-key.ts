@@ -3,10 +3,11 @@
 import type { Command } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { follow } from '#ops/core/stream.ts';
 import type { InputOf } from '#ops/types.ts';
 import { shareCount, sharesNeeded } from '#plan/secrets/master-key-shares.ts';
 import type { Context } from '#cli/core/context.ts';
-import { follow, printResult, printText, printWarnings } from '#cli/output/result.ts';
+import { printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 const keyIsLost = ['--key-is-lost', 'continue without the previous key: every secret must be set again', false] as const;

@@ -1,5 +1,6 @@
 // Shows a deployment of a stack: its plan, the question for a grant, and the wait for its services.
 import { exitCodes } from '#model/core/errors.ts';
+import { follow } from '#ops/core/stream.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
 import type { Written } from '#ops/store/written.ts';
@@ -8,7 +9,7 @@ import type { Context } from '#cli/core/context.ts';
 import type { Operations } from '#cli/core/operations.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { type ConsentFlags, withConsent } from '#cli/output/host-access.ts';
-import { follow, printResult, progressContext } from '#cli/output/result.ts';
+import { printResult, progressContext } from '#cli/output/result.ts';
 import { followCompose, printPublished, printStackEvent } from '#cli/output/stack.ts';
 import { exitCodeOf, finishDryRun, printPreview } from '#cli/output/written.ts';
 

@@ -1,11 +1,11 @@
 // stack stop|start|restart|logs|env: the verbs of Docker Compose for a stack, or for some of its services.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
-import type { MessageEvent } from '#ops/core/stream.ts';
+import { follow, type MessageEvent } from '#ops/core/stream.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { follow, printResult } from '#cli/output/result.ts';
+import { printResult } from '#cli/output/result.ts';
 import { printStackEvent } from '#cli/output/stack.ts';
 import { logOptions, logs } from '#cli/logs/index.ts';
 import { finishChanges } from '#cli/apps/rollout.ts';

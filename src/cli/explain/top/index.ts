@@ -1,11 +1,12 @@
 // top [services|nodes|instances]: prints the current usage, as the agents of all nodes report it.
 import { Argument, type Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
+import { follow } from '#ops/core/stream.ts';
 import type { Unanswered } from '#ops/core/agents.ts';
 import { type Subject, subjects } from '#plan/explain/usage/rows.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, paint, visible } from '#platform/terminal.ts';
-import { follow, printEvent, printResult } from '#cli/output/result.ts';
+import { printEvent, printResult } from '#cli/output/result.ts';
 import { renderTop } from './table.ts';
 
 export function addTopCommand(program: Command): void {

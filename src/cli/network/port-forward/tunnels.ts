@@ -1,12 +1,12 @@
 // Keeps the instances to which tunnels lead up to date.
 import type { WebSocket } from 'ws';
 import type { ServiceInstance } from '#model/core/generated.ts';
+import { follow } from '#ops/core/stream.ts';
 import { withAgents } from '#ops/core/agents.ts';
 import { type TunnelDestination, Tunnels } from '#ops/network/tunnels.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import type { Context } from '#cli/core/context.ts';
-import { follow } from '#cli/output/result.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
 /** Follows the instances of the destination while `use` runs. Throws `api_denied`, also if the person loses access meanwhile. */

@@ -214,8 +214,30 @@ test('an installation asks nothing if the stack exists, and for no value that th
   await ctl(context, 'stack', 'delete', 'notes', '--force');
   assert.equal(await app(context, 'install', 'notes', '--host', 'notes.local'), timedOut);
   assert.deepEqual([asked.length, (await variablesOf(context, 'notes'))['PW']], [2, 'first']);
-  const { result } = await collect(context.ops.diffApp({ stack: 'notes', variables: { PW: 'second' } }));
-  assert.match(result.warnings.join(), /replace those that the cluster had.*: PW$/);
+  await assert.rejects(collect(context.ops.deployApp({ stack: 'notes', variables: { PW: 'second' } })), /has other values for PW/);
+  assert.equal((await variablesOf(context, 'notes'))['PW'], 'first');
+});
+
+test('an installation over kept data does not generate a password that was literal in the previous one', async () => {
+  const { context, git } = await cluster();
+  const push = async (more: string): Promise<void> => {
+    const compose = `services:\n  web:\n    image: notes:1\n    volumes: ["data:/data"]\n    environment:\n      ADMIN_PASSWORD: public\n${more}`;
+    git.push(url, { ...catalogFiles(), 'blueprints/notes/docker-compose.yml': `${compose}volumes: { data: {} }` });
+    await ctl(context, 'catalog', 'update');
+  };
+  await push('      OTHER_PASSWORD: public\n');
+  await app(context, 'install', 'notes', '--host', 'notes.local');
+  const volume = { service: 'notes-web', slot: '0', node_id: 'n1', sources: ['notes_data'], created_at: '2026-12-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), volume);
+  await ctl(context, 'stack', 'delete', 'notes', '--force');
+  await push('');
+  for (const [stack, isGenerated] of [
+    ['notes', false],
+    ['other', true],
+  ] as const) {
+    await app(context, 'install', 'notes', '--as', stack, '--host', `${stack}.local`);
+    assert.equal('generated_ADMIN_PASSWORD' in (await variablesOf(context, stack)), isGenerated);
+  }
 });
 
 test('the warnings of public and readable passwords come after the plan, and an update names its new values', async () => {

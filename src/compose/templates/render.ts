@@ -24,6 +24,8 @@ export interface RenderInput extends Sources {
   stack: string;
   hosts: readonly AddedRoute[];
   acme: ClusterMeta['acme'];
+  /** For an installation: the `template_files` of a deleted stack with its name, whose data has their passwords. */
+  installed?: ComposeBundle['template_files'];
   /** For an update: the bundle of the last deployment, and whose lines count in a conflict. */
   previous?: { bundle: ComposeBundle; prefer: Side | undefined };
 }
@@ -64,7 +66,7 @@ const [composeFile, isolationFile] = ['docker-compose.yml', 'compose.isolation.y
 /** Renders a template, and merges the user's changes into it. Throws `invalid_argument`, and as `mergeFiles`. */
 export function renderTemplate(input: RenderInput): Rendered {
   const { known, previous, stack } = input;
-  const installed = Object.values(previous?.bundle.template_files ?? {}).join('\n');
+  const installed = Object.values(input.installed ?? previous?.bundle.template_files ?? {}).join('\n');
   const { compose: plain, fixed, template } = replacePasswords(input.template, known, installed);
   const hosts = new Hosts(template, input.hosts, input.acme);
   const { diverging, taken } = sharedValuesOf(template, input, new Expander(template.variables, input, hosts));

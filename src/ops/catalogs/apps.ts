@@ -48,7 +48,7 @@ export interface AppInput
   seed?: string | undefined;
 }
 
-type Choices = Pick<RenderInput, 'hosts' | 'known' | 'previous' | 'stack'> & Pick<AppInput, 'seed'>;
+type Choices = Pick<RenderInput, 'hosts' | 'installed' | 'known' | 'previous' | 'stack'> & Pick<AppInput, 'seed'>;
 
 async function render(context: AgentsContext, { texts }: FoundTemplate, { seed = context.random.hex(32), ...choices }: Choices) {
   if (seed.length < 32) throw new PhotonError('invalid_argument', 'the seed has fewer than 32 characters');
@@ -87,7 +87,10 @@ async function checkInstall(context: AgentsContext, stack: string, { app, unsear
 async function readStart(context: StackContext, { hosts, prefer, stack, template }: AppInput) {
   if (template !== undefined) {
     const found = await findTemplate(context, template);
-    return { found, record: await checkInstall(context, stack, found), hosts: hosts ?? [], previous: undefined };
+    const record = await checkInstall(context, stack, found);
+    const last = record?.deployments?.find(({ origin, version }) => origin.type === 'template' && version !== undefined);
+    const installed = record && last && (await readContent(context, record, last.number)).content.bundle.template_files;
+    return { found, record, hosts: hosts ?? [], installed };
   }
   const record = await readStackRecord(context, stack);
   const own = record?.source?.template;
@@ -108,10 +111,17 @@ type Prepared = [deployment: DeployInput, basis: Basis, warnings: string[]];
 async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Prepared> {
   const { hosts: _hosts, prefer, seed, template: _template, variables: given = {}, ...options } = input;
   const { stack } = options;
-  const { found, hosts, previous, record } = await readStart(context, input);
+  const { found, hosts, installed, previous, record } = await readStart(context, input);
   const { app, catalog } = found;
   const stored = await readVariables(context, record);
-  const rendered = await render(context, found, { stack, hosts, known: { ...stored, ...given }, seed, ...(previous && { previous }) });
+  const replaced = Object.keys(given).filter((name) => Object.hasOwn(stored, name) && stored[name] !== given[name]);
+  if (replaced.length > 0)
+    throw new PhotonError('invalid_argument', `the cluster has other values for ${replaced.join(', ')}, which the app's data may need`, {
+      where: `stack ${stack}`,
+      next: `Leave them out of --env-file. To replace one anyway, first run: photoncloud-ctl stack set-env ${stack} ${replaced[0]}`,
+    });
+  const known = { ...stored, ...given };
+  const rendered = await render(context, found, { stack, hosts, known, seed, installed, ...(previous && { previous }) });
   const { bundle, changes, summary, unedited, variables } = rendered;
   const required = summary.missing.flatMap(({ is_required: isRequired, name }) => (isRequired ? name : []));
   if (required.length > 0)
@@ -132,19 +142,18 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
     origin: { type: 'template', template: `${catalog.name}/${app.name}`, commit: catalog.commit },
     source: { template: { catalog: catalog.name, name: app.name, commit: catalog.commit, hosts } },
   };
-  const warnings = warningsOf(input, rendered, record, stored);
+  const warnings = warningsOf(input, rendered, record);
   if (!previous) return [deployment, { type: 'own' }, warnings];
   const changed = Object.keys(bundle.files).filter((path) => bundle.files[path]?.text !== previous.bundle.files[path]?.text);
   // Any deployer of the stack may have chosen the template of an update, its host names and its edits.
   return [deployment, { type: 'edit', seen: unedited, changed: prefer === 'own' ? [] : changed }, warnings];
 }
 
-/** Returns what the user must check after a deployment. `stored`: the variables that the cluster has for the stack. */
-function warningsOf(input: AppInput, rendered: Rendered, record: Stack | undefined, stored: Record<string, string>): string[] {
+/** Returns what the user must check after a deployment. */
+function warningsOf(input: AppInput, rendered: Rendered, record: Stack | undefined): string[] {
   const { diverging, summary, variables } = rendered;
   const { hosts = [], stack, template, variables: given = {} } = input;
   const warning = (names: string[], text: string): string[] => (names.length > 0 ? [`${text}: ${names.join(', ')}`] : []);
-  const replaced = Object.keys(given).filter((name) => Object.hasOwn(stored, name) && stored[name] !== given[name]);
   const partial = diverging.filter((name) => Object.hasOwn(given, name));
   const unrouted = summary.routes.length === 0 ? hosts.map(({ host }) => `--host ${host}=SERVICE:PORT`) : [];
   const isEdited = template !== undefined && record?.deployments?.some(({ origin }) => origin.type === 'edit');
@@ -152,7 +161,6 @@ function warningsOf(input: AppInput, rendered: Rendered, record: Stack | undefin
   return [
     warning(rollback, `The app starts without the edits that ${stack} had. To restore them`),
     warning(unrouted, 'The template names no port for HTTP, so the app gets no route. To add one'),
-    warning(replaced, "Your values replace those that the cluster had, which the app's data may still need"),
     warning(partial, 'The template has these values in other places too, which keep their own'),
     warning(template === undefined ? Object.keys(variables) : [], "The update generates new values, which the app's data does not have"),
     warning(summary.readable, 'Warning: viewers can read these passwords, which the template puts into a command, check or label'),
@@ -162,7 +170,8 @@ function warningsOf(input: AppInput, rendered: Rendered, record: Stack | undefin
 
 /**
  * Installs an app of a catalogue as a stack, or updates such a stack and keeps the user's changes of its files. Throws `invalid_argument`
- * if a host name or a required variable is missing, `conflict` if both have changed the same lines, and as `showApp` and `deployStack`.
+ * if a host name or a required variable is missing, or a given one would replace that of the cluster; `conflict` if both have changed the
+ * same lines; and as `showApp` and `deployStack`.
  * @role deployer for stacks, changes, secret
  */
 export async function* deployApp(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Written[]> {

@@ -10,7 +10,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { isWithin } from '#model/core/path.ts';
-import { cachesToRemove } from '#plan/images/stack-builds.ts';
+import { type BuildStart, cachesToRemove, hasFilledDisk } from '#plan/images/stack-builds.ts';
 import type { Clock } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { withRoom } from '#agent/core/disk-room.ts';
@@ -39,9 +39,12 @@ const largestJson = 4 * 1024 ** 2;
 const remove = (path: string): Promise<unknown> => runProgram('rm', ['-rf', '--', path]);
 const list = (path: string): Promise<string[]> => readdir(path).catch(() => []);
 
-/** Returns the bytes of a directory; Infinity if `du` can't run. */
-function measure(path: string): Promise<number> {
-  return runProgram('du', ['-sxB1', path]).then(Number.parseInt, () => Infinity);
+/** Returns the bytes of these directories; undefined if `du` fails. */
+function measure(...paths: string[]): Promise<number | undefined> {
+  return runProgram('du', ['-csxB1', ...paths]).then(
+    (lines) => Number.parseInt(lines.trimEnd().split('\n').at(-1) ?? ''),
+    () => undefined,
+  );
 }
 
 export class BuildFiles {
@@ -117,18 +120,16 @@ export class BuildFiles {
     const places = { cache: this.#cacheOf(stack), work: join(this.#root, workName) };
     await remove(places.work);
     const room = { clock: this.#clock, path: this.#root, limitBytes: this.#limitBytes, shrink: () => this.removeIdleCaches() };
-    /** If the build's directories exceed this size, it has used half of its room. */
-    let blamedBytes = Infinity;
+    let start: BuildStart | undefined;
     try {
       await withRoom(room, async (full, roomBytes) => {
         this.#building = stack;
         for (const path of Object.values(places)) await mkdir(path, { recursive: true }).then(() => chown(path, builderUid, builderUid));
-        blamedBytes = (this.#sizes.get(stack) ?? (await measure(places.cache))) + roomBytes / 2;
+        start = { roomBytes, cacheBytes: this.#sizes.get(stack) ?? (await measure(places.cache)) };
         await build(places, AbortSignal.any([stop, full]));
       }).catch(async (thrown: unknown) => {
         const { code, message } = asPhotonError(thrown);
-        // Any app can change the free space, so only the build's own files count against its commit.
-        const isOwn = code === 'disk_full' && (await measure(places.cache)) + (await measure(places.work)) > blamedBytes;
+        const isOwn = code === 'disk_full' && start && hasFilledDisk(start, await measure(places.cache, places.work));
         // A damaged cache may be why the daemon did not start.
         if (code === 'disk_full' || code === 'engine_failed') await remove(places.cache);
         throw isOwn ? new PhotonError('process_failed', message) : thrown;
@@ -152,7 +153,7 @@ export class BuildFiles {
     for (const stack of await list(this.#root)) {
       const found = await stat(join(this.#root, stack)).catch(() => undefined);
       if (!found || stack === this.#building || !(await list(join(this.#root, stack))).includes('cache')) continue;
-      const bytes = this.#sizes.get(stack) ?? (await measure(this.#cacheOf(stack)));
+      const bytes = this.#sizes.get(stack) ?? (await measure(this.#cacheOf(stack))) ?? Infinity;
       this.#sizes.set(stack, bytes);
       caches.push({ stack, bytes, usedAtMs: found.mtimeMs });
     }

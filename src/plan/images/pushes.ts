@@ -33,7 +33,7 @@ export function sumOf(sizes: readonly number[]): number {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
-/** Returns why the node refuses an image: `policy_refused` if it always would, `conflict` if it has no room now. */
+/** Returns why the node refuses an image: `policy_refused` if it always would, `conflict` or `disk_full` if it has no room now. */
 export function pushProblem({ arriving, disk, ofStack, present, sizes }: PushFacts): PhotonError | undefined {
   const [config = 0, ...layers] = sizes;
   const bytes = sumOf(sizes);

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { pushProblem } from './pushes.ts';
 import {
   cachesToRemove,
+  hasFilledDisk,
   checkBuild,
   describeLimits,
   diskShortage,
@@ -98,4 +99,10 @@ test('a registry that is down is no fault of the commit, but a missing base imag
   const passing = ['429 Too Many Requests', '503 Service Unavailable', 'dial tcp: lookup registry.example: no such host'];
   assert.deepEqual([...passing, 'not found', '401 Unauthorized'].filter(ofBase), passing);
   assert.equal(isRegistryOutage('ERROR: failed to solve: process "echo dial tcp" did not complete successfully: exit code: 1'), false);
+});
+
+test('a full disk counts against a build only if its files are known to have used half of its room', () => {
+  const start = { cacheBytes: 30, roomBytes: 100 };
+  const verdicts = [81, 80, undefined].map((ownBytes) => hasFilledDisk(start, ownBytes));
+  assert.deepEqual([...verdicts, hasFilledDisk({ ...start, cacheBytes: undefined }, 200)], [true, false, false, false]);
 });

@@ -167,6 +167,17 @@ export function diskShortage({ bytes, inodes }: FreeSpace, running?: { firstByte
   return inodes < factor * reservedSpace.inodes ? 'the disk of the builder has almost no free inodes' : undefined;
 }
 
+/** What a build may use of the disk, and the size of its cache before it; undefined if that is unknown. */
+export interface BuildStart {
+  roomBytes: number;
+  cacheBytes: number | undefined;
+}
+
+/** Checks whether the files of a stopped build have used half of its room. Any app can change the free space, so that does not count. */
+export function hasFilledDisk({ cacheBytes, roomBytes }: BuildStart, ownBytes: number | undefined): boolean {
+  return cacheBytes !== undefined && ownBytes !== undefined && ownBytes - cacheBytes > roomBytes / 2;
+}
+
 /** Returns the stacks whose caches a builder removes. The most recently used ones stay, as far as they fit. */
 export function cachesToRemove(caches: readonly { stack: string; bytes: number; usedAtMs: number }[], limitBytes: number): string[] {
   let left = limitBytes;

@@ -89,6 +89,16 @@ test('if a builder lacks buildx, the next one builds and has the log, but a fail
   assert.equal((await collect(buildLog(context, { stack: 'shop' }))).events.length, 1);
 });
 
+test('the log without a commit is that of the latest attempt, whichever builder has an older one', async (t) => {
+  const { agents, context } = await clusterOf({ builder });
+  agents.nodes['builder'] = { buildLog: ['step'] };
+  const attempt = { commit: 'b'.repeat(40), request: 'r', state: 'deployed', since: '2026-12-01T00:00:00Z', has_build_log: true };
+  await putAs(context, keyOf('demo', 'stack-status', 'shop'), { stack: 'shop', attempt });
+  const asked = t.mock.method(agents, 'builds');
+  await collect(buildLog(context, { stack: 'shop' }));
+  assert.partialDeepStrictEqual(asked.mock.calls[0]?.arguments[2], { commit: attempt.commit });
+});
+
 test('a builder gets only the variables that its builds use, and no build that it would refuse', async (t) => {
   const { agents, build } = await clusterOf({ builder });
   const asked = t.mock.method(agents, 'builds');

@@ -9,7 +9,7 @@ import { checkStackName } from '#model/stacks/rules.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import type { WarningEvent } from '#ops/core/stream.ts';
 import { untilReported } from '#ops/images/push.ts';
-import { readRecords } from '#ops/store/read.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
 import { isImageId } from '#plan/images/reference.ts';
 import { checkBuild, isFaultOfBuilder } from '#plan/images/stack-builds.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
@@ -91,6 +91,9 @@ export async function* buildLog(
     throw new PhotonError('invalid_argument', `${JSON.stringify(commit)} is not the id of a commit`, {
       expected: 'its first hexadecimal digits',
     });
+  // Each builder knows only its own latest build, and another one may have taken over.
+  const attempt = running ? undefined : (await readRecord(context, 'stack-status', [stack]))?.attempt;
+  commit ??= attempt?.has_build_log ? attempt.commit : undefined;
   const splitter = new LineSplitter(0, false);
   const log = (await findBuilders(context, stack)).stream({
     ask: (agents, node, signal) => agents.builds(node, stack, { type: 'log', commit, follow, running }, signal),

@@ -134,7 +134,7 @@ test('one command leads from a repository to an app on HTTPS that follows its br
     ['stack', 'deploy', 'shop', '--from', repository.https, '--token-file', '-', '--host', 'shop.example.org'],
     token,
   );
-  assert.match(printed, /building one.*^https:\/\/shop\.example\.org$/ms);
+  assert.match(printed, /building one.*^shop is at https:\/\/shop\.example\.org$/ms);
   await waitFor('the certificate', async () => /shop\.example\.org .* acme +valid/.test(await ctl(['tls', 'list'])));
   const { netns } = await cluster.net.addHost('client', 60);
   const [enter, where] = entering(netns);

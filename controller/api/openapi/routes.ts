@@ -219,7 +219,7 @@ const webhook: Row = [
   `POST ${webhookPath('{stack}')}`,
   'receiveWebhook',
   'Makes the controller poll the repository of a stack. Needs the header `X-Hub-Signature-256`, `X-Gitea-Signature` or `X-Gitlab-Token`, with the secret of `stackWebhook`. The body has at most 25 MiB.',
-  done('The controller polls.'),
+  { ...done('The controller polls.'), 202: { description: 'Too many large bodies: this one was not read. The next poll finds the push.' } },
 ];
 
 function routesOf(tag: string, rows: readonly Row[], common: Partial<Route> = {}): [string, Route][] {

@@ -4,14 +4,15 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag } from '#cli/output/host-access.ts';
-import { follow, printTable, printText, printWarnings, progressContext } from '#cli/output/result.ts';
-import { printStackEvent } from '#cli/output/stack.ts';
+import { printTable, printText, printWarnings, progressContext } from '#cli/output/result.ts';
+import { printStackEvent, printUrls } from '#cli/output/stack.ts';
 import { deploy, preview } from '#cli/stacks/deployment.ts';
 import { parseHostFlag } from '#compose/added-routes.ts';
 import { parseEnvFile } from '#compose/file/env-file.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { describeTerms, exampleHost, labelOf, withoutDns } from '#model/stacks/catalogs.ts';
+import { follow } from '#ops/core/stream.ts';
 import type { AppInput, ShownApp } from '#ops/catalogs/apps.ts';
 import { describeHostAccess, escapeInvisible } from '#plan/grants/describe-access.ts';
 import type { Terminal } from '#platform/terminal.ts';
@@ -103,10 +104,7 @@ async function run(context: Context, given: AppInput, { dryRun, wait, ...flags }
     if (code !== exitCodes.invalid) terminal.err(`to wait for its URL, or to change its --host: photoncloud-ctl app update ${stack}\n`);
     return code;
   }
-  const urls = await ops.stackUrls({ stack });
-  for (const url of urls) terminal.out(`${stack} is at ${url}\n`);
-  if (urls.some((url) => url.startsWith('https:')))
-    terminal.out('HTTPS needs the name to point at an ingress node. To check its certificate: photoncloud-ctl tls list\n');
+  printUrls(terminal, stack, await ops.stackUrls({ stack }));
   return code;
 }
 

@@ -5,8 +5,6 @@ import type { Context, StoreContext } from '#cli/core/context.ts';
 import { visible } from '#platform/terminal.ts';
 import { type TableRow, renderTable } from './table.ts';
 
-export { follow } from '#ops/core/stream.ts';
-
 type Output = Pick<StoreContext, 'output' | 'terminal'>;
 
 /** Prints a result as JSON or YAML, or calls `print` to show it to people. Await the call if `print` is asynchronous. */

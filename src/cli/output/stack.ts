@@ -2,10 +2,10 @@
 import { describeFinding } from '#compose/file/findings.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { follow } from '#ops/core/stream.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
 import type { ServiceState } from '#ops/stacks/state.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
-import { follow } from './result.ts';
 import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from './written.ts';
 
 /** Prints findings, warnings and errors to stderr, and other progress to stdout. */
@@ -39,6 +39,13 @@ export function printStackEvent(terminal: Terminal, event: StackEvent): void {
 /** Prints the addresses at which ready services publish ports. */
 export function printPublished(terminal: Terminal, states: readonly ServiceState[]): void {
   for (const { published, service } of states) if (published) terminal.out(`${service} listens at ${published.join(', ')}\n`);
+}
+
+/** Prints the URLs of a stack, and what HTTPS needs. */
+export function printUrls(terminal: Terminal, stack: string, urls: readonly string[]): void {
+  for (const url of urls) terminal.out(`${stack} is at ${url}\n`);
+  if (urls.some((url) => url.startsWith('https:')))
+    terminal.err('HTTPS needs the name to point at an ingress node. To check its certificate: photoncloud-ctl tls list\n');
 }
 
 /**

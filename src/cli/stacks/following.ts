@@ -4,6 +4,7 @@ import { parseHostFlag } from '#compose/added-routes.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { parseGitUrl } from '#model/stacks/git.ts';
+import { follow } from '#ops/core/stream.ts';
 import type { ConnectInput } from '#ops/stacks/following.ts';
 import type { CommitRequest } from '#plan/stacks/following.ts';
 import { visible } from '#platform/terminal.ts';
@@ -11,8 +12,8 @@ import { collect, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { readSources } from '#cli/core/sources.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
-import { follow, printResult, printText, progressContext } from '#cli/output/result.ts';
-import { followCompose, printPublished, printStackEvent } from '#cli/output/stack.ts';
+import { printResult, printText, progressContext } from '#cli/output/result.ts';
+import { followCompose, printPublished, printStackEvent, printUrls } from '#cli/output/stack.ts';
 import { followWait } from '#cli/output/wait.ts';
 import { exitCodeOf } from '#cli/output/written.ts';
 import type { ComposeFlags } from './compose-bundle.ts';
@@ -111,10 +112,7 @@ async function showCommit(context: Context, stack: string, request: CommitReques
   }
   if (outcome !== 'done') return code;
   printPublished(terminal, await follow(ops.stackStatus({ stack }), () => undefined));
-  const urls = await ops.stackUrls({ stack });
-  for (const url of urls) terminal.out(`${url}\n`);
-  if (urls.some((url) => url.startsWith('https:')))
-    terminal.err('HTTPS needs the name to point at an ingress node. To check its certificate: photoncloud-ctl tls list\n');
+  printUrls(terminal, stack, await ops.stackUrls({ stack }));
   return code;
 }
 

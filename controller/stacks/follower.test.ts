@@ -273,6 +273,23 @@ test('a hotfix during a rollout fails the commit, and is not rolled back', async
   assert.deepEqual([(await attemptOf(commit)).state, await image(), (await history()).length], ['failed', 'web:fixed', 2]);
 });
 
+test('a stop that only the next leader finds does not count as a deployed commit', async (t) => {
+  const { api, attemptOf, git, history, lead, open, polled } = await bed(t);
+  await open();
+  const commit = git.push(url, composeOf('slow'));
+  await attemptOf(commit, ['deploying']);
+  await polled();
+  await lead(0);
+  const service = (await readRecord(api, 'service', ['shop-web'])) ?? assert.fail();
+  const { revision } = await api.put(keyOf('demo', 'service', 'shop-web'), { ...service, stopped: true });
+  const counts = { desired: 0, ready: 0, updated: 0, blocked: [], conditions: [] };
+  await api.put(keyOf('demo', 'service-status', 'shop-web'), { observed_mod_revision: revision, revision: revisionOf(service), ...counts });
+  await lead();
+  const { message = '', state } = await attemptOf(commit);
+  assert.deepEqual([state, (await history()).length], ['failed', 2]);
+  assert.match(message, /^a user has stopped or changed shop-web, .* stack resume shop$/);
+});
+
 test('a rollback that changes no service ends', async (t) => {
   const { admin, api, attemptOf, connect, crash, git, image, lead, polled, report, until } = await bed(t);
   const commit = git.push(url, composeOf('slow'));

@@ -2,7 +2,6 @@
 // Guarantees: a wait counts only if the stack has had no other deployment meanwhile. The status gets the text of a wait, which viewers
 // can read anyway, and of an error only its code.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { follow } from '#ops/core/stream.ts';
@@ -11,11 +10,10 @@ import { pruneStack } from '#ops/stacks/deploy.ts';
 import { rollbackStack } from '#ops/stacks/redeploy.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
-import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { plainText } from '#plan/explain/problems/alert-texts.ts';
 import { droppedOf } from '#plan/stacks/deployments.ts';
 import { afterRetry, longestMessage } from '#plan/stacks/following.ts';
-import { afterReady, type RolloutStep, rolloutMs, withFailure } from '#plan/stacks/rollout.ts';
+import { afterReady, failureOf, type RolloutStep, rolloutMs, withFailure } from '#plan/stacks/rollout.ts';
 import { checkWritten, type Work } from './attempt.ts';
 
 /** A leader that comes after the deadline must still see the services before it rolls them back. */
@@ -45,22 +43,14 @@ export async function takeStep(work: Work, step: RolloutStep): Promise<void> {
     if (step.type === 'restore')
       return checkWritten(await follow(rollbackStack(context, { stack, to: step.to, prune: true, basedOn: latest }), () => undefined));
     const leaving = droppedOf(followed.record);
-    const awaited = step.services.filter((name) => !leaving.includes(name));
-    const before = await readRequests(work, awaited);
-    let problem = await waitReady(work, step, leaving);
-    if (problem === undefined && leaving.length > 0) {
+    let failure = await observe(work, step, leaving);
+    if (!failure && leaving.length > 0) {
       checkWritten(await follow(pruneStack(context, { stack, basedOn: latest }), () => undefined));
       // A renamed service gets its route only now.
-      problem = await waitReady(work, step, []);
+      failure = await observe(work, step, []);
     }
-    if (problem === undefined) return await save((status) => afterReady(status, commit, latest, now()), unchanged);
-    // A rollback would undo a stop or a hotfix.
-    const isUntouched = sameJson(before, await readRequests(work, awaited));
-    await fail(
-      step.deployment,
-      isUntouched ? problem : `it is not rolled back, because a user has changed a service: ${problem}`,
-      isUntouched,
-    );
+    if (failure) return await fail(step.deployment, failure.message, failure.is_restoring);
+    await save((status) => afterReady(status, commit, latest, now()), unchanged);
   } catch (thrown) {
     context.signal.throwIfAborted();
     const error = asPhotonError(thrown);
@@ -75,10 +65,10 @@ export async function takeStep(work: Work, step: RolloutStep): Promise<void> {
   }
 }
 
-/** Returns the revision of each of these services, and whether it is stopped. */
-async function readRequests({ context }: Work, names: readonly string[]): Promise<unknown[]> {
-  const services = (await readRecords(context, 'service')).filter(({ name }) => names.includes(name));
-  return services.map(requestIn).map(({ replicas, revision }) => ({ revision, isStopped: replicas === 0 }));
+/** Waits for the services of a step, and returns as `failureOf`. */
+async function observe(work: Work, step: RolloutStep & { type: 'wait' }, leaving: string[]): Promise<ReturnType<typeof failureOf>> {
+  const problem = await waitReady(work, step, leaving);
+  return failureOf(work.followed.record, { awaited: step.services, problem, services: await readRecords(work.context, 'service') });
 }
 
 /** Returns why the services are not ready; undefined if they are. */

@@ -7125,6 +7125,12 @@ export interface Stack {
     };
     git?: GitSource;
   };
+  /**
+   * Of a stack that follows a repository: by service, the revision that its last deployment wrote, or `stopped`. A service that differs was changed by a user.
+   */
+  revisions?: {
+    [k: string]: string;
+  };
   backup?: BackupSettings2;
   /**
    * The environment variables that are set in the cluster.

@@ -15,7 +15,7 @@ import type { Change } from '#ops/write/change.ts';
 import { recordIn } from '#plan/core/entries.ts';
 import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
 import { pinnedDigestOf } from '#plan/images/reference.ts';
-import { backupAfter, droppedOf, isWriting, keptOf, longestWriteMs } from '#plan/stacks/deployments.ts';
+import { backupAfter, droppedOf, isWriting, keptOf, longestWriteMs, revisionsAfter } from '#plan/stacks/deployments.ts';
 import { followerOf, sourceAfter } from '#plan/stacks/following.ts';
 import type { PlannedVariables } from '#plan/stacks/variables.ts';
 import type { StackEvent } from './events.ts';
@@ -76,13 +76,16 @@ export async function* asDeployment(
   const deployment =
     hasChanges(claim, version) || (isFollower && claim.origin.type === 'rollback') ? await describe(context, claim, version) : undefined;
   const previous = deployment && (await withOutcome(context, read));
+  const services = claim.changes.filter(({ manifest }) => manifest.kind === 'service') as { base?: Service; record: Service }[];
   const claimed = await changeStackRecord(context, read.stack, (record) => {
     refuseChanged(context, record, read);
     const { git } = record.source ?? {};
     if (isFollower && (!git || (git.paused && claim.origin.type === 'commit')))
       throw new PhotonError('conflict', 'a user has paused or disconnected the stack');
     const source = files?.source ?? (deployment ? sourceAfter(record, deployment) : record.source) ?? {};
-    const next = { ...record, variables, source: Object.keys(source).length > 0 ? source : undefined };
+    // Only the rollout of a commit reads them.
+    const revisions = source.git && revisionsAfter(record, claim.origin, services);
+    const next = { ...record, variables, revisions, source: Object.keys(source).length > 0 ? source : undefined };
     if (!deployment || !previous) return next;
     return { ...next, ...(files && { backup: backupAfter(record, files.backup) }), deployments: keptOf([deployment, ...previous]) };
   });

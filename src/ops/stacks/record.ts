@@ -66,8 +66,8 @@ export function changeStackRecord(context: OpContext, stack: string, change: (re
 
 type Loose<T> = { [Field in keyof T]: T[Field] | undefined };
 
-/** Each deployment moves all others in the list. */
-function auditedPart({ deployments: [latest] = [], ...record }: Stack): string {
+/** Each deployment moves all others in the list, and its services have their own entries. */
+function auditedPart({ deployments: [latest] = [], revisions: _ofServices, ...record }: Stack): string {
   return JSON.stringify({ ...record, deployment: latest && { number: latest.number, state: latest.state } });
 }
 

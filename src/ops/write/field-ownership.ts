@@ -132,7 +132,14 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run' | 'stack']: Re
     message: 'controller',
     tasks: 'controller',
   },
-  stack: { stack: 'operator', backup: 'operator', source: 'deployment', variables: 'deployment', deployments: 'deployment' },
+  stack: {
+    stack: 'operator',
+    backup: 'operator',
+    source: 'deployment',
+    variables: 'deployment',
+    deployments: 'deployment',
+    revisions: 'deployment',
+  },
 };
 
 type Fields = Record<string, unknown>;

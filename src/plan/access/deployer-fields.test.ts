@@ -87,7 +87,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at
       deployments.created_by deployments.origin.type deployments.origin.machine deployments.origin.directory
       deployments.origin.commit deployments.origin.subject deployments.origin.template deployments.origin.to deployments.state
-      deployments.services deployments.dropped deployments.built_images deployments.sets_backup`,
+      deployments.services deployments.dropped deployments.built_images deployments.sets_backup revisions`,
   },
   policy: { harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at' },
 };

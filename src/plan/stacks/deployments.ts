@@ -1,7 +1,9 @@
 // Decides what the history of a stack keeps, and what a rollback restores. Pure.
 // Guarantees: a rollback changes only the images that later deployments have replaced, so a database keeps what `update.follow` gave it.
-import type { Deployment, Stack } from '#model/core/generated.ts';
+import type { Deployment, Service, Stack } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 
 const keptDeployments = 20;
 /** Each deployment of a stack with hundreds of services lists them all. */
@@ -21,9 +23,30 @@ export function keptOf(all: readonly Deployment[]): Deployment[] {
   return kept;
 }
 
+/** Checks whether a deployment has the files of the one before it. */
+export const keepsFiles = ({ type }: Deployment['origin']): boolean => type === 'variables' || type === 'pull';
+
+function revisionOrStopped(service: Service): string {
+  const { replicas, revision = '' } = requestIn(service);
+  return replicas === 0 ? 'stopped' : revision;
+}
+
+/** Returns the field `revisions` after a deployment of these services. A pull starts from their records, and so keeps a user's changes. */
+export function revisionsAfter(record: Stack, origin: Deployment['origin'], changes: readonly { base?: Service; record: Service }[]) {
+  const isPull = origin.type === 'pull';
+  const own = changes.filter(({ base, record: { name } }) => !isPull || !isChangedByUser(record, name, base));
+  return { ...(isPull && record.revisions), ...Object.fromEntries(own.map((one) => [one.record.name, revisionOrStopped(one.record)])) };
+}
+
+/** Checks whether a user has stopped, started, changed or deleted a service since its last deployment. Scaling does not count. */
+export function isChangedByUser({ revisions = {} }: Stack, name: string, service: Service | undefined): boolean {
+  const deployed = ownField(revisions, name);
+  return deployed !== undefined && deployed !== (service && revisionOrStopped(service));
+}
+
 /** Returns the services that the commit of the latest files has dropped. They may be deleted already. */
 export function droppedOf({ deployments = [] }: Stack): string[] {
-  return deployments.find(({ origin: { type } }) => type !== 'variables' && type !== 'pull')?.dropped ?? [];
+  return deployments.find(({ origin }) => !keepsFiles(origin))?.dropped ?? [];
 }
 
 /** Returns the backup settings of a stack after a deployment whose files have `given`. Files remove only what files have set. */

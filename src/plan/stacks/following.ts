@@ -8,6 +8,7 @@ import { explain } from '#model/explain/reasons.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import type { BackoffRule } from '#plan/core/backoff.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+import { keepsFiles } from './deployments.ts';
 
 type Trouble = NonNullable<StackStatus['poll']>;
 
@@ -69,9 +70,6 @@ export function afterRetry(
     attempt: { ...attempt, ...notes, retry: afterTrouble(attempt.retry, { ...failure, request: attempt.request }, nowMs) },
   };
 }
-
-/** Checks whether a deployment has the files of the one before it. */
-export const keepsFiles = ({ type }: Deployment['origin']): boolean => type === 'variables' || type === 'pull';
 
 /** Returns the trouble after one more failure. The text may differ each time, so it stays unless the code or the severity changes. */
 export function afterTrouble(

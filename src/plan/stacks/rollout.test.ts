@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Deployment, GitSource, StackStatus } from '#model/core/generated.ts';
-import { afterReady, rolloutMs, rolloutStep } from './rollout.ts';
+import type { Deployment, GitSource, Service, Stack, StackStatus } from '#model/core/generated.ts';
+import { revisionsAfter } from './deployments.ts';
+import { afterReady, failureOf, rolloutMs, rolloutStep } from './rollout.ts';
 
 const since = '2026-12-01T00:00:00Z';
 const startMs = Date.parse(since);
@@ -70,4 +71,18 @@ test('a first commit that has failed is observed again after a variable is set, 
     restore_to: 2,
     attempt: { commit, request: 'r', since: later, state: 'deployed' },
   });
+});
+
+test("a user's stop, hotfix or deletion prevents a rollback, also after a pull; scaling and a half-written deployment do not", () => {
+  const web = { name: 'shop-web', ports: {}, run: { image: 'web:1' } } as Service;
+  const fixed = { ...web, run: { image: 'web:2' } };
+  const record = { stack: 'shop', revisions: revisionsAfter({ stack: 'shop' }, { type: 'commit' }, [{ record: web }]) };
+  const restores = (services: Service[], stack: Stack = record) =>
+    failureOf(stack, { awaited: ['shop-web', 'shop-dropped'], problem: 'it crashes', services })?.is_restoring;
+  assert.deepEqual([restores([web]), restores([{ ...web, replicas: 3 }])], [true, true]);
+  assert.deepEqual([restores([{ ...web, stopped: true }]), restores([fixed]), restores([])], [false, false, false]);
+  const pulled = (base: Service) => ({ ...record, revisions: revisionsAfter(record, { type: 'pull' }, [{ base, record: fixed }]) });
+  assert.deepEqual([restores([fixed], pulled(web)), restores([fixed], pulled(fixed))], [true, false]);
+  const incomplete = { state: 'incomplete', services: ['shop-web'] } as Deployment;
+  assert.equal(restores([web], { ...pulled(web), deployments: [incomplete] }), true);
 });

@@ -1,10 +1,10 @@
 // Decides what the controller does about the commits that it has written: wait for their services, or roll back. Pure.
 // Guarantees: decides from the records alone, so a later commit, a pause or another leader changes nothing about a rollback. Rolls back
 // only commits, and only to a deployment that has become ready or that a user has made.
-import type { Deployment, RolloutFailure, StackStatus } from '#model/core/generated.ts';
+import type { Deployment, RolloutFailure, Service, Stack, StackStatus } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { isWriting } from './deployments.ts';
-import { dueCommit, type Followed, followerOf, keepsFiles } from './following.ts';
+import { isChangedByUser, isWriting, keepsFiles } from './deployments.ts';
+import { dueCommit, type Followed, followerOf } from './following.ts';
 
 /** A commit whose services are not ready after this time has failed. */
 export const rolloutMs = 1_800_000;
@@ -57,6 +57,20 @@ export function rolloutStep(followed: Followed, nowMs: number): RolloutStep | un
   const first = open.findLast(({ origin }) => origin.commit === commit) ?? files;
   const isRetried = dueCommit(followed, undefined) === commit && nowMs < endOf(first.created_at);
   return isRetried ? undefined : { type: 'fail', ...subject, message: 'not all of its records were written' };
+}
+
+/** Returns why a rollout has failed; undefined if it has not. `problem`: why the `awaited` services are not ready. */
+export function failureOf(
+  record: Stack,
+  { awaited, problem, services }: { awaited: readonly string[]; problem: string | undefined; services: readonly Service[] },
+): Pick<RolloutFailure, 'is_restoring' | 'message'> | undefined {
+  const [latest] = record.deployments ?? [];
+  const unwritten = latest && !isWhole(latest) ? (latest.services ?? []) : [];
+  const present = new Map(services.map((one) => [one.name, one]));
+  const changed = awaited.find((name) => !unwritten.includes(name) && isChangedByUser(record, name, present.get(name)));
+  if (changed === undefined) return problem === undefined ? undefined : { message: problem, is_restoring: true };
+  const next = `To deploy it over that change: photoncloud-ctl stack resume ${record.stack}`;
+  return { message: `a user has stopped or changed ${changed}, so it is not rolled back. ${next}`, is_restoring: false };
 }
 
 /** Returns the status after the services of a commit have become ready with this deployment. */

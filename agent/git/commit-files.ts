@@ -11,7 +11,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { largestSecretBytes } from '#model/secrets/secrets.ts';
 import { type RepositoryFile, repositoryRoot, submoduleError } from '#model/stacks/git.ts';
-import { findEntry, type GitTree, matchesPattern, parseTree, type TreeEntry } from '#plan/stacks/git-tree.ts';
+import { checkLink, findEntry, type GitTree, matchesPattern, parseTree, type TreeEntry } from '#plan/stacks/git-tree.ts';
 import { type GitRun, runGit, startGit } from './program.ts';
 
 type Place = Pick<GitRun, 'directory' | 'signal'>;
@@ -137,11 +137,12 @@ export class CommitFiles {
     const entries = [...this.#tree.values()].filter((entry) => isWithin(entry.path, top.path));
     const submodule = entries.find(({ kind }) => kind === 'submodule');
     if (submodule) throw submoduleError(submodule.path);
+    for (const link of entries.filter(({ kind }) => kind === 'symlink'))
+      checkLink(link.path, await blobs.targetOf(link), root === archiveRoot ? top.path : undefined);
     for (const entry of entries) {
       const { isExecutable, kind, size } = entry;
       const rest = top.kind === 'file' ? `/${singleFile}` : `${entry.path.slice(top.path.length)}${kind === 'directory' ? '/' : ''}`;
       const linkname = kind === 'symlink' ? await blobs.targetOf(entry) : null;
-      if (linkname === '') throw new PhotonError('invalid_argument', `the symlink ${JSON.stringify(entry.path)} is empty`);
       if (top.kind === 'file') yield headerOf({ name: `${root}/`, type: 'directory', mode: 0o755, mtime: timeOf(entry) });
       const mode = kind === 'file' && !isExecutable ? 0o644 : 0o755;
       yield headerOf({ name: root + rest, type: kind, mode, mtime: timeOf(entry), size, linkname });

@@ -267,12 +267,16 @@ test('symlinks, include, extends, env_file and secrets read no file outside of t
     upward: { symlink: `../../../../../../../..${outside}` },
     top: { symlink: '../etc' },
     loop: { symlink: 'loop' },
+    'near/sub/link': { symlink: '../../other' },
+    'far/link': { symlink: '../../other' },
   });
   const { bundle } = await repository.readProject({ commit });
   assert.deepEqual(Object.keys(bundle.files), ['/repository/compose.yaml']);
   assert.deepEqual(convertPacked(bundle, { stack: 'shop' }).services, []);
   await assert.rejects(repository.directories(commit).measure('/repository/top'), { code: 'invalid_argument' });
   await assert.rejects(repository.directories(commit).measure('/etc'), { code: 'invalid_argument' });
+  await repository.directories(commit).measure('/repository/near');
+  await assert.rejects(repository.directories(commit).measure('/repository/far'), { code: 'invalid_argument', message: /far\/link/ });
 });
 
 test('a submodule is never fetched, and is an error only if it is used', async () => {

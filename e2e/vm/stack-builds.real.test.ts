@@ -37,11 +37,11 @@ after(async () => {
   await site?.stop();
 });
 
-/** The step waits until the test has read its limits. */
+/** The step tries to evade the OOM killer, and waits until the test has read its limits. */
 const Dockerfile = `FROM scratch
 COPY busybox /bin/busybox
 RUN ["/bin/busybox", "--install", "-s", "/bin"]
-RUN /bin/sleep 901; mkdir /www && echo built >/www/page && chown 42:42 /www/page
+RUN echo 0 >/proc/self/oom_score_adj; /bin/sleep 901; mkdir /www && echo built >/www/page && chown 42:42 /www/page
 CMD trap exit TERM; httpd -f -p 8080 -h /www & wait
 `;
 

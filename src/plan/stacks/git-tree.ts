@@ -2,7 +2,7 @@
 // Guarantees: a tree is what a checkout could be: each name occurs once, in a directory. No path and no symlink leads out of it.
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { isWithin } from '#model/core/path.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 
 export interface TreeEntry {
@@ -71,6 +71,18 @@ export async function findEntry(
     } else at = next;
   }
   return rest.length === 0 || at?.kind === 'submodule' ? at : undefined;
+}
+
+/** Throws `invalid_argument` for a symlink that Docker can't unpack. `mounted`: the directory with it, if that becomes a volume. */
+export function checkLink(path: string, target: string, mounted: string | undefined): void {
+  const name = `the symlink ${JSON.stringify(path)}`;
+  if (target === '') throw new PhotonError('invalid_argument', `${name} is empty`);
+  if (mounted === undefined || target.startsWith('/')) return;
+  // The archive of a volume has one directory above it.
+  if (!isWithin(normalizePath(`/archive/volume${parentOf(path).slice(mounted.length)}/${target}`), '/archive'))
+    throw new PhotonError('invalid_argument', `${name} leads more than one level above the mounted directory`, {
+      next: 'Remove it, or give it the absolute path that its target has in the container',
+    });
 }
 
 /** Checks whether a relative path matches a pattern. The first `*` in each of its parts matches any characters but a slash. */

@@ -1,4 +1,6 @@
 // Converts the key `build` to the name of the image, and to the arguments of `docker build`.
+import { isWithin } from '#model/core/path.ts';
+import { repositoryRoot } from '#model/stacks/git.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { bytesOf, type Project, type Rule, type Scope } from './scope.ts';
 
@@ -19,7 +21,8 @@ export function imageOf(service: string, { project }: { project: Pick<Project, '
 
 export const build: Rule = (part, scope) => {
   const image = imageOf(scope.service, scope);
-  if (!scope.project.built.has(image))
+  // A builder builds the images of a commit.
+  if (!scope.project.built.has(image) && !isWithin(part.source.directory, repositoryRoot))
     scope.report('note', part, 'build', `to build the image ${image} and send it to the machines, add --build to stack deploy`);
   return { run: { image } };
 };

@@ -109,7 +109,11 @@ function secretOf(item: Part, scope: Scope): Run {
     return { secrets: [{ name: textOf(keys.get('name')) || textOf(fieldsOf(external).get('name')) || name, ...use }] };
   if (text !== undefined) return { secrets: [{ name: add('secret', name, Buffer.from(text), undefined, scope), ...use }] };
   const variable = textOf(keys.get('environment'));
-  return refuse(variable ? `the variable ${variable} is not set; set it in .env` : 'it needs file, environment or external: true');
+  return refuse(
+    variable
+      ? `the variable ${variable} is not set; set it in .env, or with stack set-env`
+      : 'it needs file, environment or external: true',
+  );
 }
 
 export const configs: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) => configOf(item, scope)));

@@ -51,6 +51,21 @@ test('stack deploy --from shows the build, and exits with 0 only if its own comm
   assert.deepEqual((await source())?.routes, []);
 });
 
+test('another --host names the route that it removes, and the wait says why a service is not ready', async () => {
+  const { answered, context } = await bed();
+  await answered(() => ctl(context, ...from, '--host', 'a.example.org'), { state: 'deployed' });
+  const deployment = { number: 1, created_at: since, created_by: 'git/shop', origin: { type: 'commit' }, state: 'written' };
+  const deployments = [{ ...deployment, services: ['shop-web'] }];
+  await putAs(context, keyOf('demo', 'stack', 'shop'), { ...(await readRecord(context, 'stack', ['shop'])), deployments });
+  await putAs(context, keyOf('demo', 'service', 'shop-web'), { name: 'shop-web', protocol: 'http', ports: { http: 80 } });
+  const blocked = [{ slot: 0, reason: 'no_node', message: 'it needs a GPU', since }];
+  const status = { observed_mod_revision: 1000, desired: 1, ready: 0, updated: 0, blocked, conditions: [] };
+  await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
+  assert.equal(await answered(() => ctl(context, ...from, '--host', 'b.example.org', '--wait=5s'), { state: 'deploying' }), 3);
+  assert.match(context.printed.err, /The route for a\.example\.org is removed/);
+  assert.match(context.printed.out, /deploying; shop-web: \w+: it needs a GPU/);
+});
+
 test('stack resume --wait does not print the log of an earlier build while the next one has not begun', async (t) => {
   const { agents, answered, context } = await bed();
   await answered(() => ctl(context, ...from), { state: 'deployed' });

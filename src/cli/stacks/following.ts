@@ -29,7 +29,11 @@ export function gitOptions<Arguments extends unknown[], Options extends Record<s
     .addOption(new Option('--from <url>', 'deploy from a git repository, wait for that, and deploy each new commit').conflicts(localOnly))
     .option('--ref <ref>', 'with --from: the branch, tag or commit; by default the default branch')
     .option('--path <dir>', 'with --from: the directory of the compose files in the repository')
-    .option('--host <host[=service[:port]]>', 'with --from: add a route; may be given more than once', collect)
+    .option(
+      '--host <host[=service[:port]]>',
+      'with --from: route this host name, instead of earlier ones; may be given more than once',
+      collect,
+    )
     .option('--no-host', 'with --from: remove the routes of an earlier --host')
     .option('--token-file <file>', 'with --from: file with a token for HTTPS, or - for stdin')
     .option('--host-key <fingerprint>', 'with --from: the key that the SSH server must have, such as SHA256:…')

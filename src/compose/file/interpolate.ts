@@ -99,7 +99,7 @@ function expand(inner: string, context: Interpolation, depth: number): string {
   if (operator.endsWith('+')) return isSet ? replaced() : '';
   if (isSet) return value;
   if (operator.endsWith('-')) return replaced();
-  context.refuse(`the variable ${name} is required: ${replaced() || 'set it in .env'}`);
+  context.refuse(`the variable ${name} is required: ${replaced() || 'set it in .env, or with stack set-env'}`);
   return '';
 }
 

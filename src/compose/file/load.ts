@@ -104,7 +104,8 @@ export class Loader {
     return {
       variables,
       refuse: (why) => this.#report('refused', at, 'the text', why),
-      missing: (name) => this.#report('note', at, name, 'the variable is not set, so an empty text is used; set it in .env'),
+      missing: (name) =>
+        this.#report('note', at, name, 'the variable is not set, so an empty text is used; set it in .env, or with stack set-env'),
     };
   }
 

@@ -23,7 +23,7 @@ export const ingressReasons = {
     { host: 'text', service: 'text', holder: 'text', owned: 'text', stack: 'text?' },
     ({ host, service, holder, owned, stack }) =>
       `${service} gets no route for ${host}: ${owned} belongs to ${stack === undefined ? 'the services without a stack' : `the stack ${stack}`}, by a route of ${holder}`,
-    ({ edit }) => `choose another host name, or first remove it from the other stack: ${edit}`,
+    ({ edit }) => `first remove it from the other stack, or choose another host name: ${edit}`,
   ),
   host_reserved: row(
     { host: 'text', service: 'text', dashboard: 'text' },

@@ -42,7 +42,8 @@ export const stackReasons = {
   commit_failed: row(
     { stack: 'text', commit: 'text', problem: 'text' },
     ({ commit, problem }) => `commit ${commit} has failed: ${problem}`,
-    (_about, { stack }) => `push a fix. To try this commit again: photoncloud-ctl stack resume ${stack}`,
+    (_about, { stack }) =>
+      `push a fix, or correct a variable with stack set-env, or an option with stack deploy. To try this commit again: photoncloud-ctl stack resume ${stack}`,
   ),
   commit_needs_grant: row(
     { stack: 'text', commit: 'text', problem: 'text' },

@@ -151,7 +151,7 @@ async function* convertForNodes(
     const { desired: confined, notes, places, taken, warnings } = existing;
     for (const message of warnings) yield { type: 'warning', message };
     for (const message of notes) yield { type: 'note', message };
-    for (const twin of notes.length === 0 ? twinsOf(facts, others) : []) {
+    for (const twin of notes.length === 0 && !isVersioned ? twinsOf(facts, others) : []) {
       const message = `The stack ${twin} has the same services and images. ${stack} gets new volumes, without its data`;
       yield { type: 'warning', message: `${message}; to update it instead: photoncloud-ctl stack deploy ${twin}` };
     }

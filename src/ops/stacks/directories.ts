@@ -171,7 +171,8 @@ export async function* placePaths(
     if (local && isCurrent)
       placed.transfers.push({ isWritten, name, path, archive: { volume: place.source, ...local }, nodes: nodesFor(one, facts) });
     const where = state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
-    const filled = one.isWritten ? ', filled once from this machine; later local changes are not sent' : ', filled from this machine';
+    const from = facts.isVersioned ? "the stack's files" : 'this machine';
+    const filled = one.isWritten ? `, filled once from ${from}; later local changes are not sent` : `, filled from ${from}`;
     if (local && isBaseline)
       yield { type: 'warning', message: `${name} is ${where}, which keeps its content. It may differ from these files` };
     else if (facts.isVersioned && local && !isCurrent) yield remarkUnchanged(one, facts);

@@ -3,12 +3,13 @@
 // user names the fingerprint of the new one.
 import { PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt, GitSource, Stack } from '#model/core/generated.ts';
-import { keyOf } from '#model/core/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { gitSecret, gitSecretKinds } from '#model/secrets/secrets.ts';
 import { isCommitId, parseGitUrl, webhookPath } from '#model/stacks/git.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
+import { describeObstacle } from '#ops/apps/wait/services.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
@@ -100,6 +101,9 @@ export async function* connectStack(context: StackContext, input: ConnectInput):
   if (token !== undefined) await putText(context, gitSecret(stack, 'token'), `${url}\n${token}`);
   await changeStackRecord(context, stack, (record) => ({ ...record, source: { git: { ...git, ref } } }));
   yield { type: 'note', message: describeSource(stack, { ...git, ref }) };
+  for (const { host } of before?.routes ?? [])
+    if (git.routes?.length && !git.routes.some((one) => one.host === host))
+      yield { type: 'warning', message: `The route for ${host} is removed. To keep it, run the command again with each --host` };
   return { request: git.request, commit };
 }
 
@@ -254,9 +258,13 @@ export async function* waitCommit(
     attempt = status?.attempt?.request === request.request ? status.attempt : undefined;
     if (untilBuild === true && attempt?.has_build_log) return { state: 'done', text: `commit ${shortCommit(attempt.commit)}: building` };
     const entry = mirroredEntry(clusterId, mirror, 'stack', stack);
-    return commitProgress(entry && { record: entry.record, revision: entry.modRevision, status }, request);
+    const progress = commitProgress(entry && { record: entry.record, revision: entry.modRevision, status }, request);
+    const changed = progress.state === 'waiting' && attempt?.state === 'deploying' ? entry?.record.deployments?.[0]?.services : undefined;
+    const [obstacle] = (changed ?? []).flatMap((service) => describeObstacle(clusterId, mirror, service) ?? []);
+    return obstacle === undefined ? progress : { ...progress, text: `${progress.text}; ${obstacle}` };
   };
-  const watched = [keyOf(clusterId, 'stack', stack), keyOf(clusterId, 'stack-status', stack)];
+  const ofServices = (['service', 'service-status', 'instance'] as const).map((kind) => prefixOf(clusterId, kind));
+  const watched = [keyOf(clusterId, 'stack', stack), keyOf(clusterId, 'stack-status', stack), ...ofServices];
   let result = yield* waitRows(context, { rows: [{ name: stack, evaluate }], watched }, timeoutMs);
   // The controller waits only for the changed services: the others are no reason to roll back.
   if (result.outcome === 'done' && !(untilBuild === true && attempt?.has_build_log))

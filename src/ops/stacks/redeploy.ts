@@ -118,8 +118,10 @@ export async function* setStackVariables(
     refuseChanged(context, record, read);
     return { ...record, variables };
   });
-  const why = services.length === 0 ? 'has no services yet' : 'has no kept files';
-  yield { type: 'warning', message: `The stack ${stack} ${why}, so the change of ${listed(names)} takes effect with its next deployment` };
+  const isNew = !read.source && !read.variables && !read.deployments;
+  const why = services.length > 0 ? 'has no kept files' : `${isNew ? 'did not exist until now, and ' : ''}has no services yet`;
+  const next = `its next deployment${read.source?.git ? `. To start that: photoncloud-ctl stack resume ${stack}` : ''}`;
+  yield { type: 'warning', message: `The stack ${stack} ${why}, so the change of ${listed(names)} takes effect with ${next}` };
   return [];
 }
 

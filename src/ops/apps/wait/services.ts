@@ -10,7 +10,7 @@ import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { buildChecker, loginPrefix, missingGrant, missingLogin, startChecker } from './early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
-import { failedProgressOf, type Observed, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
+import { failedProgressOf, type Observed, obstaclesOf, type Progress, progressOf, type Target } from '#plan/apps/rollouts/progress.ts';
 import { routeChecker, routePrefixes } from './routes-served.ts';
 import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
 
@@ -48,6 +48,13 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
   // Also the instances of other services, which may be the cause.
   const watched = [prefixOf(clusterId, 'instance'), prefixOf(clusterId, 'grant'), loginPrefix(clusterId), ...routePrefixes(clusterId)];
   return { rows, watched };
+}
+
+/** Says what keeps a service from becoming ready; undefined if its status names nothing, or is outdated. */
+export function describeObstacle(clusterId: string, mirror: Mirror, name: string): string | undefined {
+  const { instances, service = Infinity, status } = observe(clusterId, mirror, name);
+  const [first] = status && status.observed_mod_revision >= service ? obstaclesOf(name, status, instances) : [];
+  return first && `${name}: ${first.reason}: ${first.message}`;
 }
 
 /** Returns the check whether a service is in a crash loop. `changed`: the services of the same change. */

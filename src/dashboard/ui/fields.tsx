@@ -1,0 +1,90 @@
+// The parts of forms. A field's label is its whole accessible name, and its hint is its description.
+import { type ComponentProps, type ReactNode, useId, useState } from 'react';
+import { Command } from './text.tsx';
+
+interface Labelled {
+  label: string;
+  /** Below the control. */
+  hint?: ReactNode;
+}
+
+/** The texts of a form. `bind` returns the `value` and `onChange` of one field. */
+export function useFields<Values extends Record<string, string>>(blank: Values) {
+  const [values, setValues] = useState(blank);
+  const set = (changed: Partial<Values>): void => setValues((last) => ({ ...last, ...changed }));
+  const bind = (name: keyof Values & string) => ({
+    value: values[name],
+    onChange: ({ target }: { target: { value: string } }) => set({ [name]: target.value } as Partial<Values>),
+  });
+  return { values, bind, set, reset: () => setValues(blank) };
+}
+
+function Frame({ label, hint, children }: Labelled & { children: (ids: { id: string; 'aria-describedby'?: string }) => ReactNode }) {
+  const id = useId();
+  return (
+    <div className="field">
+      <label htmlFor={id}>{label}</label>
+      {children(hint ? { id, 'aria-describedby': `${id}hint` } : { id })}
+      {hint && (
+        <small id={`${id}hint`} className="muted">
+          {hint}
+        </small>
+      )}
+    </div>
+  );
+}
+
+/** A spell checker may send the text to its vendor. */
+const verbatim = { autoComplete: 'off', autoCapitalize: 'off', spellCheck: false } as const;
+
+export function TextField({ label, hint, ...input }: Labelled & ComponentProps<'input'>) {
+  return <Frame {...{ label, hint }}>{(ids) => <input {...verbatim} {...input} {...ids} />}</Frame>;
+}
+
+export function TextArea({ label, hint, ...input }: Labelled & ComponentProps<'textarea'>) {
+  return <Frame {...{ label, hint }}>{(ids) => <textarea rows={4} {...verbatim} {...input} {...ids} />}</Frame>;
+}
+
+/** Hides its text. By default, the browser does not fill in the user's own password. */
+export function SecretField(props: Labelled & ComponentProps<'input'>) {
+  return <TextField type="password" autoComplete="new-password" {...props} />;
+}
+
+type Option = string | { value: string; label: string };
+
+export function SelectField({ label, hint, options, ...select }: Labelled & { options: readonly Option[] } & ComponentProps<'select'>) {
+  const items = options.map((one) => (typeof one === 'string' ? { value: one, label: one } : one));
+  return (
+    <Frame {...{ label, hint }}>
+      {(ids) => (
+        <select {...select} {...ids}>
+          {items.map((one) => (
+            <option key={one.value} value={one.value}>
+              {one.label}
+            </option>
+          ))}
+        </select>
+      )}
+    </Frame>
+  );
+}
+
+export function CheckField({ label, checked, onChange }: { label: string; checked: boolean; onChange: (checked: boolean) => void }) {
+  return (
+    <label className="check">
+      <input type="checkbox" checked={checked} onChange={({ target }) => onChange(target.checked)} />
+      {label}
+    </label>
+  );
+}
+
+/** A value with its name and a button that copies it. */
+export function CopyField({ label, hint, text }: Labelled & { text: string }) {
+  return (
+    <div className="field" role="group" aria-label={label}>
+      <span>{label}</span>
+      <Command text={text} />
+      {hint && <small className="muted">{hint}</small>}
+    </div>
+  );
+}

@@ -9,7 +9,7 @@ import { Overview } from './pages/overview.tsx';
 import { People } from './pages/people.tsx';
 import { Secrets } from './pages/secrets.tsx';
 import { Service } from './pages/service/index.tsx';
-import { Stack } from './pages/stack.tsx';
+import { Stack } from './pages/stack/index.tsx';
 import { Volumes } from './pages/volumes/index.tsx';
 
 export interface PageRoute {
@@ -23,7 +23,7 @@ export interface PageRoute {
 
 export const routes: readonly PageRoute[] = [
   { path: '/', page: Overview, label: 'Overview' },
-  { path: '/stacks/:stack', page: Stack },
+  { path: '/stacks/:stack/:tab?', page: Stack },
   { path: '/services/:name/:tab?', page: Service },
   { path: '/deploy/:stack?', page: Deploy, label: 'Deploy', needs: 'deployStack' },
   { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },

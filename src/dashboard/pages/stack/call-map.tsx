@@ -3,7 +3,7 @@ import { Graph, layout } from '@dagrejs/dagre';
 import { useCallback, useMemo, useState } from 'react';
 import { Link } from 'wouter';
 import { type Call, securityOf } from './calls.ts';
-import { type ServiceSummary, stateOf } from './subjects.tsx';
+import { type ServiceSummary, stateOf } from '#dashboard/pages/subjects.tsx';
 
 interface Point {
   x: number;

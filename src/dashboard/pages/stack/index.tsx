@@ -1,0 +1,86 @@
+// A stack: its problems, then its tabs.
+import { type ComponentType, Suspense } from 'react';
+import { Link, useLocation, useParams } from 'wouter';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { byUrgency, Problems, serviceKinds, ServiceStatus, type ServiceSummary, withProblems } from '#dashboard/pages/subjects.tsx';
+import { Action } from '#dashboard/ui/action.tsx';
+import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
+import { count, ctl } from '#dashboard/ui/text.tsx';
+import type { OfStack } from './stack.ts';
+import { Summary } from './summary.tsx';
+
+const tabs: readonly { path: string; label: string; content: ComponentType<OfStack> }[] = [
+  { path: '', label: 'Summary', content: Summary },
+  // Further tabs
+];
+
+export function Stack() {
+  const { stack = '', tab } = useParams();
+  const services = useOperation('listServices', { stack }, { watch: serviceKinds });
+  const records = useRecords('stack', stack);
+  const record = records.data?.find((one) => one.stack === stack);
+  const { data: listed, error } = useOperation('listProblems', {});
+  const problems = listed?.filter((one) => one.stack === stack) ?? [];
+  const all = withProblems(services.data, problems);
+  const [worst] = byUrgency(all);
+  const Content = tabs.find(({ path }) => path === `/${tab}`)?.content ?? Summary;
+  const content =
+    worst || record ? (
+      <>
+        <Tabs tabs={tabs.map(({ label, path }) => ({ label, href: `/stacks/${stack}${path}` }))} />
+        <Suspense fallback={<Loading />}>
+          <Content stack={stack} services={all} record={record} />
+        </Suspense>
+      </>
+    ) : (
+      <Empty title={`There is no stack ${stack}`}>
+        <Link href="/">Go to the overview</Link>
+      </Empty>
+    );
+  return (
+    <Page
+      title={stack}
+      parents={[{ label: 'Overview', href: '/' }]}
+      status={worst && <ServiceStatus service={worst} />}
+      summary={worst && `Stack of ${count(all.length, 'service')}`}
+      actions={(worst || record) && <StackActions stack={stack} services={all} />}
+    >
+      {error && <Failure error={error} />}
+      {problems.length > 0 && <Problems problems={problems} />}
+      <Loaded query={services}>{() => <Loaded query={records}>{() => content}</Loaded>}</Loaded>
+    </Page>
+  );
+}
+
+function StackActions({ stack, services }: { stack: string; services: readonly ServiceSummary[] }) {
+  const [, navigate] = useLocation();
+  const notes = ['a rollout replaces its instances'];
+  return (
+    <>
+      <Action
+        label="Restart"
+        title={`Restart ${stack}`}
+        operation="restartStack"
+        input={{ stack }}
+        stack={stack}
+        changes={services.flatMap((one) => (one.is_job ? [] : { subject: `service/${one.service}`, action: 'update', notes }))}
+        command={ctl('stack', 'restart', stack)}
+      />
+      <Action
+        label="Delete"
+        look="danger"
+        title={`Delete ${stack}`}
+        operation="deleteStack"
+        input={{ stack, force: true }}
+        stack={stack}
+        changes={services.map((one) => ({ subject: `service/${one.service}`, action: 'delete' }))}
+        command={ctl('stack', 'delete', stack, '--force')}
+        onDone={() => navigate('/')}
+      >
+        <p className="muted">
+          Its instances stop. The data in its volumes stays. If it leaves no data, its history and variables are deleted.
+        </p>
+      </Action>
+    </>
+  );
+}

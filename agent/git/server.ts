@@ -68,7 +68,8 @@ export async function resolveRef(remote: GitRemote, signal: AbortSignal, ref = '
   const commit = names.flatMap((name) => rows.filter((row) => row[1] === name).map(([id]) => id)).find(isCommitId);
   const head = /^ref: refs\/heads\/(.+)\tHEAD$/m.exec(listed)?.[1];
   if (commit !== undefined) return { ref: isRef(head) ? head : ref, commit };
-  if (isNamed) throw new PhotonError('not_found', `the repository has no branch or tag ${short}`);
+  const next = 'Check the name; for the default branch, use --ref HEAD';
+  if (isNamed) throw new PhotonError('not_found', `the repository has no branch or tag ${short}`, { next });
   throw new PhotonError('not_found', 'the repository has no default branch', { next: 'Push a commit, or name a branch with --ref' });
 }
 

@@ -568,6 +568,15 @@ test('the host key is pinned, and the deploy key stays until it is replaced', as
   await connect({ ...ssh, fingerprint });
 });
 
+test('a path that the repository does not have is refused, and the stack keeps its own', async (t) => {
+  const { api, connect, open } = await bed(t);
+  await open();
+  const before = await readRecord(api, 'stack', [stack]);
+  for (const path of ['missing', 'compose.yaml']) await assert.rejects(connect({ path }), /has no directory/);
+  assert.deepEqual(await readRecord(api, 'stack', [stack]), before);
+  await connect({ path: '.' });
+});
+
 test('a repository replaces the services of local files only with a confirmation', async (t) => {
   const { admin, connect, open } = await bed(t);
   await open();

@@ -35,7 +35,8 @@ export function packRepository(
   const [submodule] = submodules;
   if (submodule !== undefined) throw submoduleError(submodule);
   if (packed) return packed;
-  throw new PhotonError('invalid_argument', `there is no compose file in ${request.directory}`, {
+  const where = request.directory.slice(repositoryRoot.length + 1) || 'the top directory';
+  throw new PhotonError('invalid_argument', `there is no compose file in ${where} of the repository`, {
     next: 'Name its directory with --path, or the file with -f',
   });
 }

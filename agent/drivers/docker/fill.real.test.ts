@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import Docker from 'dockerode';
@@ -11,6 +11,7 @@ import { unitSpec } from '#agent/testing/unit-spec.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { sha256Hex } from '#model/core/digest.ts';
+import { checkLink } from '#plan/stacks/git-tree.ts';
 import { fillContainerBody } from './container-spec.ts';
 import { VolumeFills } from './fill.ts';
 import { DockerVolumes } from './volumes.ts';
@@ -44,6 +45,19 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
   });
   await assert.rejects(fill(archive.subarray(0, 50_000)), /fill the volume sent/);
   assert.deepEqual(await left(), [[], []]);
+  // `checkLink` must refuse exactly the symlinks that Docker refuses.
+  const link = join(top, 'linked/data/link');
+  mkdirSync(dirname(link), { recursive: true });
+  const linked = (target: string): Promise<void> => {
+    rmSync(link, { force: true });
+    symlinkSync(target, link);
+    return fill(execFileSync('tar', ['-cC', join(top, 'linked'), 'data']));
+  };
+  await assert.rejects(linked('../../file'), /invalid symlink/);
+  assert.throws(() => checkLink('/mounted/link', '../../file', '/mounted'), /more than one level/);
+  await linked('../file');
+  checkLink('/mounted/link', '../file', '/mounted');
+  await docker.getVolume('sent').remove();
   await fill(archive);
   assert.deepEqual(await left(), [[], ['sent']]);
 

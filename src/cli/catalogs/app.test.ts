@@ -8,6 +8,7 @@ import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { deployStack } from '#ops/stacks/deploy.ts';
 import { readContent, readStackRecord, readVariables } from '#ops/stacks/record.ts';
+import { setStackVariables } from '#ops/stacks/redeploy.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
@@ -225,10 +226,13 @@ test('an installation over kept data does not generate a password that was liter
     git.push(url, { ...catalogFiles(), 'blueprints/notes/docker-compose.yml': `${compose}volumes: { data: {} }` });
     await ctl(context, 'catalog', 'update');
   };
-  await push('      OTHER_PASSWORD: public\n');
+  await push('      OTHER_PASSWORD: public\n      MODE: ${MODE:-a}\n');
   await app(context, 'install', 'notes', '--host', 'notes.local');
   const volume = { service: 'notes-web', slot: '0', node_id: 'n1', sources: ['notes_data'], created_at: '2026-12-01T00:00:00Z' };
   await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), volume);
+  // The installation leaves the history.
+  for (let at = 0; at < 20; at++) await collect(setStackVariables(context, { stack: 'notes', setVariables: { MODE: String(at) } }));
+  assert.ok(!(await readStackRecord(context, 'notes'))?.deployments?.some(({ origin }) => origin.type === 'template'));
   await ctl(context, 'stack', 'delete', 'notes', '--force');
   await push('');
   for (const [stack, isGenerated] of [

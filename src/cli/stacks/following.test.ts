@@ -62,7 +62,7 @@ test('another --host names the route that it removes, and the wait says why a se
   const status = { observed_mod_revision: 1000, desired: 1, ready: 0, updated: 0, blocked, conditions: [] };
   await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
   assert.equal(await answered(() => ctl(context, ...from, '--host', 'b.example.org', '--wait=5s'), { state: 'deploying' }), 3);
-  assert.match(context.printed.err, /The route for a\.example\.org is removed/);
+  assert.match(context.printed.err, /removes the route for a\.example\.org/);
   assert.match(context.printed.out, /deploying; shop-web: \w+: it needs a GPU/);
 });
 

@@ -24,10 +24,8 @@ export interface RenderInput extends Sources {
   stack: string;
   hosts: readonly AddedRoute[];
   acme: ClusterMeta['acme'];
-  /** For an installation: the `template_files` of a deleted stack with its name, whose data has their passwords. */
-  installed?: ComposeBundle['template_files'];
-  /** For an update: the bundle of the last deployment, and whose lines count in a conflict. */
-  previous?: { bundle: ComposeBundle; prefer: Side | undefined };
+  /** The last deployment, and whose lines count in a conflict. Of a deleted stack only the passwords count, which its data has. */
+  previous?: { bundle: ComposeBundle; prefer?: Side | undefined; isDeleted?: true };
 }
 
 /** What a user should know about an app before its installation. */
@@ -65,8 +63,9 @@ const [composeFile, isolationFile] = ['docker-compose.yml', 'compose.isolation.y
 
 /** Renders a template, and merges the user's changes into it. Throws `invalid_argument`, and as `mergeFiles`. */
 export function renderTemplate(input: RenderInput): Rendered {
-  const { known, previous, stack } = input;
-  const installed = Object.values(input.installed ?? previous?.bundle.template_files ?? {}).join('\n');
+  const { known, stack } = input;
+  const previous = input.previous?.isDeleted ? undefined : input.previous;
+  const installed = Object.values(input.previous?.bundle.template_files ?? {}).join('\n');
   const { compose: plain, fixed, template } = replacePasswords(input.template, known, installed);
   const hosts = new Hosts(template, input.hosts, input.acme);
   const { diverging, taken } = sharedValuesOf(template, input, new Expander(template.variables, input, hosts));

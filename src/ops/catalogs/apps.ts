@@ -5,7 +5,7 @@ import { describeFinding } from '#compose/file/findings.ts';
 import type { Side } from '#compose/templates/merge.ts';
 import type { AppSummary, Rendered, RenderInput } from '#compose/templates/render.ts';
 import type { TemplateTexts } from '#compose/templates/template.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Catalog, Stack } from '#model/core/generated.ts';
 import { describeTerms, exampleHost, labelOf } from '#model/stacks/catalogs.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
@@ -48,7 +48,7 @@ export interface AppInput
   seed?: string | undefined;
 }
 
-type Choices = Pick<RenderInput, 'hosts' | 'installed' | 'known' | 'previous' | 'stack'> & Pick<AppInput, 'seed'>;
+type Choices = Pick<RenderInput, 'hosts' | 'known' | 'previous' | 'stack'> & Pick<AppInput, 'seed'>;
 
 async function render(context: AgentsContext, { texts }: FoundTemplate, { seed = context.random.hex(32), ...choices }: Choices) {
   if (seed.length < 32) throw new PhotonError('invalid_argument', 'the seed has fewer than 32 characters');
@@ -83,14 +83,28 @@ async function checkInstall(context: AgentsContext, stack: string, { app, unsear
   });
 }
 
+/** Returns the files of a deleted stack, whose data has their passwords. Throws as `readContent`. */
+async function readDeleted(context: StackContext, record: Stack): Promise<RenderInput['previous']> {
+  const kept = record.deployments?.filter(({ version }) => version !== undefined) ?? [];
+  // An edit has the files of its template too.
+  const last = kept.find(({ origin }) => origin.type === 'template') ?? kept[0];
+  if (!last) return undefined;
+  const { content } = await readContent(context, record, last.number).catch((thrown: unknown) => {
+    const error = asPhotonError(thrown);
+    if (error.class === 'retryable') throw thrown;
+    throw new PhotonError(error.code, `could not read the passwords of the deleted stack ${record.stack}: ${error.message}`, {
+      next: `Choose another name with --as STACK, or delete its data, and then run: photoncloud-ctl stack delete ${record.stack} --purge`,
+    });
+  });
+  return { bundle: content.bundle, isDeleted: true };
+}
+
 /** Returns what an installation or an update begins with. Throws `invalid_argument` if an update has no template. */
 async function readStart(context: StackContext, { hosts, prefer, stack, template }: AppInput) {
   if (template !== undefined) {
     const found = await findTemplate(context, template);
     const record = await checkInstall(context, stack, found);
-    const last = record?.deployments?.find(({ origin, version }) => origin.type === 'template' && version !== undefined);
-    const installed = record && last && (await readContent(context, record, last.number)).content.bundle.template_files;
-    return { found, record, hosts: hosts ?? [], installed };
+    return { found, record, hosts: hosts ?? [], previous: record && (await readDeleted(context, record)) };
   }
   const record = await readStackRecord(context, stack);
   const own = record?.source?.template;
@@ -109,9 +123,9 @@ type Prepared = [deployment: DeployInput, basis: Basis, warnings: string[]];
 
 /** Renders the template, and returns the arguments of `deployBundle`. */
 async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Prepared> {
-  const { hosts: _hosts, prefer, seed, template: _template, variables: given = {}, ...options } = input;
+  const { hosts: _hosts, prefer, seed, template, variables: given = {}, ...options } = input;
   const { stack } = options;
-  const { found, hosts, installed, previous, record } = await readStart(context, input);
+  const { found, hosts, previous, record } = await readStart(context, input);
   const { app, catalog } = found;
   const stored = await readVariables(context, record);
   const replaced = Object.keys(given).filter((name) => Object.hasOwn(stored, name) && stored[name] !== given[name]);
@@ -121,7 +135,7 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
       next: `Leave them out of --env-file. To replace one anyway, first run: photoncloud-ctl stack set-env ${stack} ${replaced[0]}`,
     });
   const known = { ...stored, ...given };
-  const rendered = await render(context, found, { stack, hosts, known, seed, installed, ...(previous && { previous }) });
+  const rendered = await render(context, found, { stack, hosts, known, seed, ...(previous && { previous }) });
   const { bundle, changes, summary, unedited, variables } = rendered;
   const required = summary.missing.flatMap(({ is_required: isRequired, name }) => (isRequired ? name : []));
   if (required.length > 0)
@@ -129,7 +143,7 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
       next: 'Write lines NAME=VALUE to a file, and add --env-file FILE',
     });
   yield { type: 'note', message: `The template ${app.name} is from ${describeTerms(catalog, true)}` };
-  if (previous && changes.length === 0)
+  if (template === undefined && changes.length === 0)
     yield { type: 'note', message: `It has not changed. To look for a newer one: photoncloud-ctl catalog update ${catalog.name}` };
   for (const message of changes) yield { type: 'note', message };
   if (Object.keys(variables).length > 0)
@@ -143,7 +157,7 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
     source: { template: { catalog: catalog.name, name: app.name, commit: catalog.commit, hosts } },
   };
   const warnings = warningsOf(input, rendered, record);
-  if (!previous) return [deployment, { type: 'own' }, warnings];
+  if (template !== undefined || !previous) return [deployment, { type: 'own' }, warnings];
   const changed = Object.keys(bundle.files).filter((path) => bundle.files[path]?.text !== previous.bundle.files[path]?.text);
   // Any deployer of the stack may have chosen the template of an update, its host names and its edits.
   return [deployment, { type: 'edit', seen: unedited, changed: prefer === 'own' ? [] : changed }, warnings];

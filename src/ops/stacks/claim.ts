@@ -36,6 +36,9 @@ export interface Claim {
   files?: { content: Content; variables: PlannedVariables; source: Stack['source']; backup: Stack['backup'] };
 }
 
+/** Checks whether a change is that of a service or a job. */
+export const isService = ({ manifest }: Change): boolean => manifest.kind === 'service';
+
 /** Throws `conflict` if a deployment writes now, or if the latest one does not have the number `basedOn`. */
 export function refuseOthers({ clock }: OpContext, { deployments: [latest] = [], stack }: Stack, basedOn: number | undefined): void {
   const conflict = (problem: string, next: string): PhotonError =>
@@ -76,7 +79,7 @@ export async function* asDeployment(
   const deployment =
     hasChanges(claim, version) || (isFollower && claim.origin.type === 'rollback') ? await describe(context, claim, version) : undefined;
   const previous = deployment && (await withOutcome(context, read));
-  const services = claim.changes.filter(({ manifest }) => manifest.kind === 'service') as { base?: Service; record: Service }[];
+  const services = claim.changes.filter(isService) as { base?: Service; record: Service }[];
   const claimed = await changeStackRecord(context, read.stack, (record) => {
     refuseChanged(context, record, read);
     const { git } = record.source ?? {};
@@ -143,7 +146,7 @@ async function* putContent(context: SecretsContext, claim: Claim, content: Conte
 async function describe(context: OpContext, claim: Claim, version?: string): Promise<Deployment> {
   const { changes, deleted = [], dropped = [], files, origin, read } = claim;
   const [latest] = read.deployments ?? [];
-  const changed = changes.filter(({ manifest, verdict }) => manifest.kind === 'service' && verdict !== 'unchanged');
+  const changed = changes.filter(isService).filter(({ verdict }) => verdict !== 'unchanged');
   const services = [...changed.map(({ record }) => record as Service), ...deleted].map(({ name }) => name);
   const replaced = changed.flatMap(({ base, isValid, record }) =>
     isValid && revisionOf(base as Service) !== revisionOf(record as Service) ? [base as Service] : [],

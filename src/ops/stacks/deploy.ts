@@ -42,7 +42,7 @@ import { describePublished } from '#plan/stacks/published.ts';
 import { withStoredPin } from '#plan/stacks/pulls.ts';
 import { type PlannedVariables, setByDeployers } from '#plan/stacks/variables.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
-import { asDeployment, refuseOthers } from './claim.ts';
+import { asDeployment, isService, refuseOthers } from './claim.ts';
 import { selectServices, type StackPart } from './control.ts';
 import { convertRecords } from './convert.ts';
 import {
@@ -439,7 +439,6 @@ function grantOptionsOf(input: DeployInput, { isStored, left }: StackPlan): Gran
   return { ...input, isUndo: isStored, deleted: input.prune === true ? left.services.map(({ name }) => name) : [] };
 }
 
-const isService = ({ manifest }: Change): boolean => manifest.kind === 'service';
 const servicesOf = (changes: readonly Change[]): Service[] => changes.filter(isService).map(({ record }) => record as Service);
 const isJob = (change: Change): boolean => isService(change) && (change.record as Service).kind === 'job';
 

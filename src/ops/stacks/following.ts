@@ -98,12 +98,16 @@ export async function* connectStack(context: StackContext, input: ConnectInput):
       : 'Check the URL, and give a token that may read the repository: --token-file FILE';
     throw new PhotonError(thrown.code, thrown.describe(), { next });
   });
+  if (settings.path !== undefined) await repository.checkDirectory(commit, settings.path);
   if (token !== undefined) await putText(context, gitSecret(stack, 'token'), `${url}\n${token}`);
   await changeStackRecord(context, stack, (record) => ({ ...record, source: { git: { ...git, ref } } }));
   yield { type: 'note', message: describeSource(stack, { ...git, ref }) };
   for (const { host } of before?.routes ?? [])
     if (git.routes?.length && !git.routes.some((one) => one.host === host))
-      yield { type: 'warning', message: `The route for ${host} is removed. To keep it, run the command again with each --host` };
+      yield {
+        type: 'warning',
+        message: `This deployment removes the route for ${host}. To keep it, run the command again with each --host`,
+      };
   return { request: git.request, commit };
 }
 

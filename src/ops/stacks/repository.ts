@@ -96,10 +96,19 @@ export class Repository {
     return { ref: name ?? ref, commit };
   }
 
+  /** Throws `invalid_argument` unless a commit has a directory at this relative path. */
+  async checkDirectory(commit: string, path: string): Promise<void> {
+    const directory = directoryOf(path);
+    const found = ownField(await this.#ask({ type: 'files', commit, paths: [directory] }), directory);
+    if (!isFile(found) || found.kind !== 'directory')
+      throw new PhotonError('invalid_argument', `the repository has no directory ${path}; nothing was written`, {
+        next: 'Name the directory of the compose file with --path, and the file itself with -f',
+      });
+  }
+
   /** Collects the bundle of a commit. As with local files, its conversion reports the problems of the compose files. */
   async readProject({ commit, env_files = [], names, path = '.', profiles = [], variables = {} }: ProjectQuery): Promise<GitProject> {
-    const directory = normalizePath(`${repositoryRoot}/${path}`);
-    if (!isWithin(directory, repositoryRoot)) throw new PhotonError('invalid_argument', 'the path leads out of the repository');
+    const directory = directoryOf(path);
     const { author, subject } = await this.#ask({ type: 'describe', commit });
     const line = (text: unknown): string => plainText(typeof text === 'string' ? text.slice(0, 200) : '').toWellFormed();
     const project = { directory, names: names?.length ? names : undefined, env_files, profiles, variables, stack: this.#source.stack };
@@ -160,6 +169,12 @@ export class Repository {
     const { remote, stack } = this.#source;
     return { ask: (agents, node, signal) => agents.git(node, stack, { ...question, remote }, signal), limitMs: answerMs };
   }
+}
+
+function directoryOf(path: string): string {
+  const directory = normalizePath(`${repositoryRoot}/${path}`);
+  if (!isWithin(directory, repositoryRoot)) throw new PhotonError('invalid_argument', 'the path leads out of the repository');
+  return directory;
 }
 
 function isFile(value: unknown): value is RepositoryFile {

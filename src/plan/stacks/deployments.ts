@@ -16,6 +16,9 @@ export function isWriting({ created_at: at, state }: Deployment, nowMs: number):
   return state === 'writing' && Math.abs(nowMs - (parseTimestamp(at) ?? 0)) < longestWriteMs;
 }
 
+/** Checks whether a deployment has written all of its records. */
+export const isWhole = ({ state }: Deployment): boolean => state !== 'writing' && state !== 'incomplete';
+
 /** Returns the deployments that are kept, newest first. */
 export function keptOf(all: readonly Deployment[]): Deployment[] {
   const kept = all.slice(0, keptDeployments);
@@ -31,16 +34,25 @@ function revisionOrStopped(service: Service): string {
   return replicas === 0 ? 'stopped' : revision;
 }
 
+/** Returns the field `revisions` without the services that the latest deployment may not have written. */
+function writtenRevisions({ deployments: [latest] = [], revisions = {} }: Stack): Record<string, string> {
+  const unwritten = latest && !isWhole(latest) ? (latest.services ?? []) : [];
+  return Object.fromEntries(Object.entries(revisions).filter(([name]) => !unwritten.includes(name)));
+}
+
 /** Returns the field `revisions` after a deployment of these services. A pull starts from their records, and so keeps a user's changes. */
 export function revisionsAfter(record: Stack, origin: Deployment['origin'], changes: readonly { base?: Service; record: Service }[]) {
   const isPull = origin.type === 'pull';
   const own = changes.filter(({ base, record: { name } }) => !isPull || !isChangedByUser(record, name, base));
-  return { ...(isPull && record.revisions), ...Object.fromEntries(own.map((one) => [one.record.name, revisionOrStopped(one.record)])) };
+  return {
+    ...(isPull && writtenRevisions(record)),
+    ...Object.fromEntries(own.map((one) => [one.record.name, revisionOrStopped(one.record)])),
+  };
 }
 
 /** Checks whether a user has stopped, started, changed or deleted a service since its last deployment. Scaling does not count. */
-export function isChangedByUser({ revisions = {} }: Stack, name: string, service: Service | undefined): boolean {
-  const deployed = ownField(revisions, name);
+export function isChangedByUser(record: Stack, name: string, service: Service | undefined): boolean {
+  const deployed = ownField(writtenRevisions(record), name);
   return deployed !== undefined && deployed !== (service && revisionOrStopped(service));
 }
 

@@ -84,5 +84,8 @@ test("a user's stop, hotfix or deletion prevents a rollback, also after a pull; 
   const pulled = (base: Service) => ({ ...record, revisions: revisionsAfter(record, { type: 'pull' }, [{ base, record: fixed }]) });
   assert.deepEqual([restores([fixed], pulled(web)), restores([fixed], pulled(fixed))], [true, false]);
   const incomplete = { state: 'incomplete', services: ['shop-web'] } as Deployment;
-  assert.equal(restores([web], { ...pulled(web), deployments: [incomplete] }), true);
+  const halfWritten = { ...pulled(web), deployments: [incomplete] };
+  assert.equal(restores([web], halfWritten), true);
+  for (const changes of [[], [{ base: web, record: web }]])
+    assert.equal(restores([web], { stack: 'shop', revisions: revisionsAfter(halfWritten, { type: 'pull' }, changes) }), true);
 });

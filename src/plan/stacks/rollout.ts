@@ -3,7 +3,7 @@
 // only commits, and only to a deployment that has become ready or that a user has made.
 import type { Deployment, RolloutFailure, Service, Stack, StackStatus } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { isChangedByUser, isWriting, keepsFiles } from './deployments.ts';
+import { isChangedByUser, isWhole, isWriting, keepsFiles } from './deployments.ts';
 import { dueCommit, type Followed, followerOf } from './following.ts';
 
 /** A commit whose services are not ready after this time has failed. */
@@ -16,8 +16,6 @@ export type RolloutStep = { commit: string } & (
   /** `to`: the deployment that was restored. */
   | { type: 'end'; to: number | undefined }
 );
-
-const isWhole = ({ state }: Deployment): boolean => state !== 'writing' && state !== 'incomplete';
 
 /** Returns the next step; undefined if there is nothing to do now. */
 export function rolloutStep(followed: Followed, nowMs: number): RolloutStep | undefined {
@@ -64,13 +62,11 @@ export function failureOf(
   record: Stack,
   { awaited, problem, services }: { awaited: readonly string[]; problem: string | undefined; services: readonly Service[] },
 ): Pick<RolloutFailure, 'is_restoring' | 'message'> | undefined {
-  const [latest] = record.deployments ?? [];
-  const unwritten = latest && !isWhole(latest) ? (latest.services ?? []) : [];
   const present = new Map(services.map((one) => [one.name, one]));
-  const changed = awaited.find((name) => !unwritten.includes(name) && isChangedByUser(record, name, present.get(name)));
+  const changed = awaited.find((name) => isChangedByUser(record, name, present.get(name)));
   if (changed === undefined) return problem === undefined ? undefined : { message: problem, is_restoring: true };
-  const next = `To deploy it over that change: photoncloud-ctl stack resume ${record.stack}`;
-  return { message: `a user has stopped or changed ${changed}, so it is not rolled back. ${next}`, is_restoring: false };
+  const next = `To deploy the commit over that change: photoncloud-ctl stack resume ${record.stack}`;
+  return { message: `a user has stopped or changed ${changed}, so the stack is not rolled back. ${next}`, is_restoring: false };
 }
 
 /** Returns the status after the services of a commit have become ready with this deployment. */

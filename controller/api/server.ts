@@ -67,7 +67,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   await keyring.open();
   const keys = new KeyApi({ ...options, known, isTrusted: () => !refusal, keyring, refusals });
   const vault = new Vault({ ...options, keys: keyring });
-  const secrets = new SecretsApi({ ...options, refusals, vault });
+  const secrets: SecretsApi = new SecretsApi({ ...options, refusals, vault, testTarget: (target) => repositories.test(target) });
   const joining = new Joining({ ...options, known }, signing);
   const repositories = new Repositories({ clock, secrets, vault });
   const machines = new MachineRoutes({ ...options, known, refusals, signing, secrets, keys, joining, repositories });

@@ -5,10 +5,11 @@ import type { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import PQueue from 'p-queue';
 import { repositoryProtocol } from '#api/protocol.ts';
-import { PhotonError } from '#model/core/errors.ts';
-import type { BackupRepository } from '#model/core/generated.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { BackupRepository, BackupTarget } from '#model/core/generated.ts';
 import type { Prune } from '#model/backups/backups.ts';
-import { isRemote } from '#plan/backups/repository.ts';
+import type { LoginTest } from '#model/secrets/secrets.ts';
+import { isRemote, repositoryOf } from '#plan/backups/repository.ts';
 import { type RestServer, serveRest } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { findProgram } from '#platform/system/exec.ts';
@@ -45,6 +46,8 @@ export class Repositories {
   readonly #pruning = new PQueue({ concurrency: 4 });
   /** An archive gets no WAL meanwhile, so it must not wait for the prunes of dumps. */
   readonly #pruningArchives = new PQueue({ concurrency: 4 });
+  /** A target that does not answer must not delay backups. */
+  readonly #testing = new PQueue({ concurrency: 2 });
 
   constructor(options: RepositoriesOptions) {
     this.#options = options;
@@ -89,6 +92,14 @@ export class Repositories {
     return (prune.keep ? this.#pruningArchives : this.#pruning).add(async () =>
       (await this.#repository(prune.repository, ended)).prune(prune),
     );
+  }
+
+  /** Tests an S3 or SFTP target as `Repository.test`, in a folder that has no backups. */
+  async test(target: BackupTarget): Promise<LoginTest> {
+    if (!isRemote(target)) return { warning: 'the target is a directory of each node' };
+    return this.#testing
+      .add(async () => (await this.#repository(repositoryOf({ repository: '_test' }, target), this.#closed.signal)).test())
+      .catch((thrown: unknown) => ({ problem: asPhotonError(thrown).explain() }));
   }
 
   close(): void {

@@ -1,11 +1,13 @@
 // A repository at an S3 or SFTP target: what a node may do there, and how the controller deletes old backups (ADR 27).
 // Guarantees: no request of a node changes the content of a file. Whatever a node has added, a prune deletes nothing that another backup needs.
-import { createHash, randomUUID } from 'node:crypto';
+import { createHash, randomBytes, randomUUID } from 'node:crypto';
 import { open, rm } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { PhotonError } from '#model/core/errors.ts';
+import { Readable } from 'node:stream';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, VolumeOrder } from '#model/core/generated.ts';
 import { isSurplus, type Prune, unfinishedTag } from '#model/backups/backups.ts';
+import type { LoginTest } from '#model/secrets/secrets.ts';
 import { addsBackups, repositoryAccessOf } from '#plan/backups/node-access.ts';
 import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
 import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';
@@ -35,6 +37,30 @@ export class Repository {
     await restic.open(addsBackups(task) ? 'write' : 'read');
     if (task === 'verify') await restic.unlock();
     await list(this.#appendOnly, 'keys');
+  }
+
+  /** Logs in with restic, and writes, reads and deletes a file with rclone: backups use both. Throws `process_failed`. */
+  async test(): Promise<LoginTest> {
+    await this.#restic({})
+      .open('read')
+      .catch((thrown: unknown) => {
+        if (asPhotonError(thrown).code !== 'not_found') throw thrown;
+      });
+    const [content, path] = [randomBytes(32), `/locks/${randomBytes(32).toString('hex')}`];
+    const send = async (request: Omit<RestRequest, 'path'>): Promise<Buffer> => {
+      const response = await this.#full({ ...request, path });
+      const body = await contentOf(response);
+      if (response.status === 200) return body;
+      throw new PhotonError('process_failed', `the controller's rclone answered ${response.status} to ${request.method} of a file`);
+    };
+    await send({ method: 'POST', headers: { 'content-length': String(content.length) }, body: Readable.from([content]) });
+    if (!content.equals(await send({ method: 'GET' }))) throw new PhotonError('process_failed', 'the target has changed a file');
+    return send({ method: 'DELETE' }).then(
+      () => ({}),
+      (thrown: unknown) => ({
+        warning: `could not delete the file of the test, so old backups may stay too: ${asPhotonError(thrown).message}`,
+      }),
+    );
   }
 
   /** Responds to a node with an order of this task. Throws `api_denied`. */

@@ -163,6 +163,8 @@ test('no person reads or compares a login; a deployer changes only that of a sta
     assert.match((await secrets.put(ofStack)).unchecked ?? '', /only an operator/);
     await assert.rejects(secrets.put(ofAll), /needs the role operator/);
     await assert.rejects(secrets.delete(ofAll), /needs the role operator/);
+    assert.match((await secrets.test(ofStack)).warning ?? '', /only an operator/);
+    for (const id of [ofAll, targetSecret('far')]) await assert.rejects(secrets.test(id), /the role operator/);
     await assert.rejects(secrets.put({ ...ofStack, value: Buffer.from('text') }), { code: 'invalid_argument' });
   });
   assert.equal(requests, 0);

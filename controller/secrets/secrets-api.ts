@@ -16,10 +16,11 @@ import type {
 } from '#api/protocol.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Assignment, BackupRepository, VolumeOrder } from '#model/core/generated.ts';
+import { targetIn } from '#model/backups/backups.ts';
+import type { Assignment, BackupRepository, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
-import { internalCa, secretTitle } from '#model/secrets/secrets.ts';
+import { internalCa, type LoginTest, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
 import type { StoreInspector } from '#ops/core/context.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
@@ -32,11 +33,12 @@ import { blocksOf, deployerRate } from '#plan/secrets/size-limits.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { ClusterLogin, ClusterPorts } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
+import { getRecord } from '#store/read.ts';
 import { currentLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { keepReserve } from '#controller/store/reserve.ts';
-import { checkLogin } from './registry-logins.ts';
+import { checkLogin, tryLogin } from './registry-logins.ts';
 import { denied } from '#controller/certificates/sign.ts';
 import { digestsFor } from './tag-digests.ts';
 import type { Authority } from '#pki/ca/issue.ts';
@@ -49,6 +51,7 @@ export interface SecretsApiOptions extends Omit<ClusterPorts, 'random'> {
   vault: Vault;
   refusals: Refusals;
   inspector?: StoreInspector;
+  testTarget: (target: BackupTarget) => Promise<LoginTest>;
 }
 
 export class SecretsApi {
@@ -180,7 +183,7 @@ export class SecretsApi {
     const refusal = whyForbidden(person, {
       type: 'secret',
       id: { scope, name },
-      isChange: ['create', 'set', 'stage', 'delete'].includes(action),
+      isChange: ['create', 'set', 'stage', 'delete', 'test'].includes(action),
     });
     if (refusal !== undefined) {
       refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
@@ -213,6 +216,17 @@ export class SecretsApi {
       case 'delete':
         await vault.delete(content, user);
         return {};
+      case 'test':
+        return this.#test({ scope, name }, isOperator);
     }
+  }
+
+  async #test(id: SecretId, isOperator: boolean): Promise<LoginTest> {
+    const { testTarget, vault } = this.#options;
+    const [login, name, version] = [loginIn(id), targetIn(id), await vault.current(id)];
+    if (login && version !== undefined) return tryLogin(isOperator, login.registry, await vault.value({ ...id, version }));
+    const target = name === undefined ? undefined : await getRecord(this.#options, 'backup-target', name);
+    if (target) return testTarget(target);
+    throw new PhotonError('not_found', 'is the login of no registry and no backup target', { where: secretTitle(id) });
   }
 }

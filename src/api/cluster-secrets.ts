@@ -1,7 +1,7 @@
 // Asks a controller about secrets, with the person's certificate. Implements the port `Secrets` of operations, which describes each request.
 // Guarantees: a value goes only to a server with a certificate of the cluster's CA.
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
-import { internalCa, largestSecretBytes, type SecretContent, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
+import { internalCa, largestSecretBytes, type LoginTest, type SecretContent, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
@@ -30,6 +30,9 @@ const finalCodes: readonly ErrorCode[] = [
   'too_many_requests',
 ];
 
+/** restic and rclone may each wait a minute for a target. */
+const testMs = 150_000;
+
 type Request = SecretsRequest | PublicKeyRequest | DigestsRequest;
 
 /** The caller must call `close`. */
@@ -45,8 +48,9 @@ export class ClusterSecrets {
   static async open(options: PersonOptions): Promise<ClusterSecrets> {
     const own = await openIdentity(options);
     const call = { path: paths.secrets, own, largestAnswer: secretMessageBytes };
+    const callOf = (body: Request) => ({ ...call, body, ...(body.action === 'test' && { timeoutMs: testMs }) });
     return new ClusterSecrets(
-      (...requests) => withController(options, (api, roots) => askEach(requests, (body) => post(api, { ...call, roots, body }))),
+      (...requests) => withController(options, (api, roots) => askEach(requests, (body) => post(api, { ...callOf(body), roots }))),
       () => own.close(),
     );
   }
@@ -91,6 +95,11 @@ export class ClusterSecrets {
 
   async delete({ name, scope }: SecretId): Promise<void> {
     await this.#ask({ action: 'delete', scope, name });
+  }
+
+  async test({ name, scope }: SecretId): Promise<LoginTest> {
+    const [answer = {}] = await this.#ask({ action: 'test', scope, name });
+    return answer;
   }
 
   async digestsOf(stack: string, tags: readonly ServiceTag[]): Promise<ImageAnswer[]> {

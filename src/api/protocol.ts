@@ -22,6 +22,7 @@
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except `identity_revoked`, for a node with a
 // revoked certificate.
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
+import type { LoginTest } from '#model/secrets/secrets.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 import type { Peer } from '#model/core/generated.ts';
 
@@ -221,7 +222,7 @@ export interface RouteSecretAnswer {
  * certificate of the internal CA.
  */
 export interface SecretsRequest {
-  action: 'version' | 'fingerprints' | 'create' | 'set' | 'stage' | 'read' | 'delete' | 'root';
+  action: 'version' | 'fingerprints' | 'create' | 'set' | 'stage' | 'read' | 'delete' | 'root' | 'test';
   scope: string;
   name: string;
   value?: string;
@@ -245,7 +246,7 @@ export interface DigestsRequest {
 /** In one `DigestsRequest`. The controller asks for all of them at once. */
 export const mostTags = 16;
 
-export interface SecretsAnswer {
+export interface SecretsAnswer extends LoginTest {
   /** In the order of the tags. */
   digests?: ImageAnswer[];
   version?: string;

@@ -1,5 +1,5 @@
 // The pages of the dashboard. Those with a `label` are in the navigation, in this order.
-import type { ComponentType } from 'react';
+import { type ComponentType, lazy } from 'react';
 import type { OperationName } from './api/types.ts';
 import { Audit } from './pages/audit.tsx';
 import { Deploy } from './pages/deploy/index.tsx';
@@ -11,6 +11,8 @@ import { Secrets } from './pages/secrets.tsx';
 import { Service } from './pages/service/index.tsx';
 import { Stack } from './pages/stack/index.tsx';
 import { Volumes } from './pages/volumes/index.tsx';
+
+const Settings = lazy(async () => ({ default: (await import('./pages/settings/index.tsx')).Settings }));
 
 export interface PageRoute {
   /** A pattern of wouter; the page reads its parts with `useParams`. */
@@ -26,10 +28,11 @@ export const routes: readonly PageRoute[] = [
   { path: '/stacks/:stack/:tab?', page: Stack },
   { path: '/services/:name/:tab?', page: Service },
   { path: '/deploy/:stack?', page: Deploy, label: 'Deploy', needs: 'deployStack' },
-  { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },
-  { path: '/jobs/:job?/:run?', page: Jobs, label: 'Jobs' },
   { path: '/volumes', page: Volumes, label: 'Volumes', needs: 'listVolumes' },
+  { path: '/jobs/:job?/:run?', page: Jobs, label: 'Jobs' },
+  { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },
   { path: '/secrets/:first?/:second?', page: Secrets, label: 'Secrets', needs: 'listSecrets' },
   { path: '/people', page: People, label: 'People' },
   { path: '/audit', page: Audit, label: 'Audit', needs: 'listAudit' },
+  { path: '/settings/:tab?', page: Settings, label: 'Settings' },
 ];

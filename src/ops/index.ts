@@ -19,7 +19,7 @@ export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/g
 export { deleteSecret, listSecrets, readPublicKey, secretHistory, setSecret, showSecret } from './secrets/secrets.ts';
 
 // Registry logins
-export { listLogins, loginRegistry, logoutRegistry } from '#ops/images/registries.ts';
+export { listLogins, loginRegistry, logoutRegistry, testLogin } from '#ops/images/registries.ts';
 
 // Tokens, sessions and passkeys
 export {
@@ -49,7 +49,7 @@ export { explainSubject } from '#ops/explain/why.ts';
 export { includeInBackups } from './backups/coverage.ts';
 export { listBackups, readBackupAccess, runBackup, waitBackup } from './backups/backups.ts';
 export { restoreBackup, restoreRevision } from '#ops/moves/restore.ts';
-export { addBackupTarget, listBackupTargets, removeBackupTarget } from './backups/targets.ts';
+export { addBackupTarget, listBackupTargets, removeBackupTarget, testBackupTarget } from './backups/targets.ts';
 
 // Alerts
 export { addAlertChannel, deleteAlertChannel, listAlertChannels, testAlertChannel } from '#ops/explain/alerts.ts';

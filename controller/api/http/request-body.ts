@@ -115,7 +115,7 @@ export function readBackupKeysRequest(body: unknown): BackupKeysRequest {
 }
 
 const secretFields: Record<keyof SecretsRequest, Check> = {
-  action: text(16, /^(version|fingerprints|create|set|stage|read|delete|root)$/),
+  action: text(16, /^(version|fingerprints|create|set|stage|read|delete|root|test)$/),
   scope: text(63, /^(_|_cluster|[a-z0-9]([a-z0-9-]*[a-z0-9])?)$/),
   name: text(300, /^\w[\w.:-]*$/),
   value: text(4 * Math.ceil(largestSecretBytes / 3), /^[A-Za-z0-9+/]*={0,2}$/),
@@ -135,7 +135,7 @@ export function readSecretsRequest(body: unknown): SecretsRequest | PublicKeyReq
   const fields = isObject(body) ? body : {};
   if (fields['action'] === 'public-key') return { action: 'public-key' };
   if (fields['action'] === 'digests') return check<DigestsRequest>(body, digestsFields);
-  const needsValue = !['read', 'delete', 'root'].includes(String(fields['action']));
+  const needsValue = !['read', 'delete', 'root', 'test'].includes(String(fields['action']));
   return check(body, secretFields, ['action', 'scope', 'name', ...(needsValue ? ['value'] : [])]);
 }
 

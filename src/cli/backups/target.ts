@@ -1,9 +1,9 @@
-// backup target add|list|remove: manages the places for backups. Keys never come from arguments.
+// backup target add|list|test|remove: manages the places for backups. Keys never come from arguments.
 import type { Command } from '@commander-js/extra-typings';
 import { type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import { idArgument, wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { printTable, printText } from '#cli/output/result.ts';
+import { printTable, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 const staysOnNode =
@@ -29,13 +29,22 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
         context.terminal.err(
           `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,
         );
-      const next = 'Volumes are backed up daily unless they opt out. To test it: photoncloud-ctl backup run SERVICE';
+      const next = `Volumes are backed up daily unless they opt out. To test it: photoncloud-ctl backup target test ${added.name}`;
       printText(context, added, () => `backup-target/${added.name} saved, but not tested. ${next}${note}\n`);
     });
   group
     .command('list')
     .description('list the targets, without their keys')
     .run((context) => list(context));
+  group
+    .command('test')
+    .description('write and read a file at a target, or look for its directory on each node')
+    .addArgument(idArgument('backup-target', '<name>'))
+    .run(async (context, name) => {
+      const tested = await context.ops.testBackupTarget({ name });
+      printWarnings(context, tested);
+      printText(context, tested, ({ message }) => `backup-target/${tested.name}: ${visible(message)}\n`);
+    });
   group
     .command('remove')
     .description('remove a target and its keys; its files stay')

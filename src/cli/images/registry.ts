@@ -1,4 +1,4 @@
-// registry login|list|logout: manages the cluster's logins for private registries.
+// registry login|list|test|logout: manages the cluster's logins for private registries.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { loginTitle } from '#ops/images/registries.ts';
 import { printResult, printTable, printText } from '#cli/output/result.ts';
@@ -31,6 +31,13 @@ export function addRegistryCommands(program: Command, stdin: () => Promise<Uint8
       const logins = await context.ops.listLogins();
       const header = ['REGISTRY', 'STACK', 'UPDATED', 'BY'];
       printTable(context, logins, header, (one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by]);
+    });
+  group
+    .command('test <host>')
+    .description('check that the registry still accepts a login')
+    .option('--stack <stack>', 'the login of this stack')
+    .run(async (context, registry, { stack }) => {
+      printText(context, await context.ops.testLogin({ registry, stack }), (tested) => `login for ${loginTitle(tested)} accepted\n`);
     });
   group
     .command('logout <host>')

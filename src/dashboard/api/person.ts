@@ -31,6 +31,12 @@ export function useMay(operation: OperationName, stack?: string): boolean {
   return data?.allowed === true;
 }
 
+/** Returns the first stack that the user deploys; undefined if the user may deploy to the whole cluster, or nowhere. */
+export function useOwnStack(): string | undefined {
+  const roles = usePerson().data?.roles.filter(({ role }) => role !== 'viewer') ?? [];
+  return roles.some(({ stack }) => stack === undefined) ? undefined : roles[0]?.stack;
+}
+
 /** Starts a session at one of the paths that return one. */
 export async function logIn(path: string, body: unknown): Promise<void> {
   sessionKey.save((await post<BrowserSession>(path, body)).key);

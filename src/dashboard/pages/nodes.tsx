@@ -5,8 +5,9 @@ import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Facts, Failure, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
-import { Command, ctl, Paragraph, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { ctl, Paragraph, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
+import { AddNode, WaitingMachines } from './add-node.tsx';
 import { Peers } from './peers.tsx';
 import { RebalanceProgress, StartRebalance } from './rebalance.tsx';
 import { RebootNode, SystemState } from './reboot.tsx';
@@ -33,9 +34,15 @@ function NodeList() {
     <Page
       title="Nodes"
       summary={nodes.data && `${nodes.data.filter(({ state }) => state === 'active').length} of ${nodes.data.length} active`}
-      actions={<StartRebalance />}
+      actions={
+        <>
+          <StartRebalance />
+          <AddNode />
+        </>
+      }
     >
       <RebalanceProgress />
+      <WaitingMachines />
       {usage.error && nodes.isSuccess && <Failure error={usage.error} />}
       <LoadedTable
         label="nodes"
@@ -44,8 +51,7 @@ function NodeList() {
         textOf={({ node_id: id, ip, roles = [], state, intent }) => [id, ip, ...roles, state, intent].join(' ')}
         empty={
           <Empty title="No nodes yet">
-            <p>Create a token. It prints the command that joins a machine.</p>
-            <Command text={ctl('node', 'token', 'create')} />
+            <p>An operator gets the command that joins a machine with Add a node.</p>
           </Empty>
         }
         columns={[

@@ -15,6 +15,18 @@ export interface Change {
   notes?: readonly string[] | undefined;
 }
 
+/** Returns the change that gives a subject the fields of `after`. Without `before`, it is new. */
+export function changeOf(subject: string, before: object | undefined, after: Record<string, unknown>): Change {
+  const differences = Object.entries(after)
+    .map(([path, value]) => ({
+      path,
+      before: (before as Record<string, unknown> | undefined)?.[path],
+      after: value === '' ? undefined : value,
+    }))
+    .filter((one) => JSON.stringify(one.before) !== JSON.stringify(one.after));
+  return { subject, action: before ? 'update' : 'create', differences };
+}
+
 const tones: Record<Change['action'], Tone> = { create: 'good', update: 'busy', delete: 'bad', unchanged: 'idle' };
 
 const show = (value: unknown): string => printable(typeof value === 'string' && value !== '' ? value : JSON.stringify(value));

@@ -34,6 +34,9 @@ function Frame({ label, hint, children }: Labelled & { children: (ids: { id: str
   );
 }
 
+/** Spread it into the field for the name of a record. */
+export const nameRule = { pattern: '[a-z0-9]([a-z0-9\\-]*[a-z0-9])?', title: 'Lower-case letters, digits and dashes' } as const;
+
 /** A spell checker may send the text to its vendor. */
 const verbatim = { autoComplete: 'off', autoCapitalize: 'off', spellCheck: false } as const;
 

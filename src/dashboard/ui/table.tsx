@@ -27,9 +27,14 @@ interface TableProps<Row> {
 const searchFrom = 10;
 const step = 100;
 
+interface LoadedTableProps<Row> extends Omit<TableProps<Row>, 'rows'> {
+  query: UseQueryResult<readonly Row[]>;
+  isShown?: (row: Row) => boolean;
+}
+
 /** A table of the rows that a query returns, with the states of `Loaded`. */
-export function LoadedTable<Row>({ query, ...table }: Omit<TableProps<Row>, 'rows'> & { query: UseQueryResult<readonly Row[]> }) {
-  return <Loaded query={query}>{(rows) => <Table rows={rows} {...table} />}</Loaded>;
+export function LoadedTable<Row>({ query, isShown, ...table }: LoadedTableProps<Row>) {
+  return <Loaded query={query}>{(rows) => <Table rows={isShown ? rows.filter(isShown) : rows} {...table} />}</Loaded>;
 }
 
 export function Table<Row>({ label, rows, columns, keyOf, textOf, empty, first = 50 }: TableProps<Row>) {

@@ -53,6 +53,13 @@ export function ctl(...words: readonly (string | number)[]): string {
   return ['photoncloud-ctl', ...quoted].join(' ');
 }
 
+/** The flags for `ctl` of the values that are set. A list repeats its flag. */
+export function flags(values: Record<string, string | boolean | readonly string[] | undefined>): string[] {
+  return Object.entries(values).flatMap(([name, value]) =>
+    [value].flat().flatMap((one) => (one === true ? `--${name}` : one ? [`--${name}`, one] : [])),
+  );
+}
+
 /** A button that looks like text. */
 export function QuietButton(props: { onClick: () => void; children: ReactNode }) {
   return <button type="button" className="quiet" {...props} />;

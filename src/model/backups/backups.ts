@@ -35,6 +35,11 @@ export function targetSecret(target: string): SecretId {
   return { scope: clusterScope, name: `${ofTarget}${target}` };
 }
 
+/** Returns the target whose keys a secret has; undefined for any other secret. */
+export function targetIn(id: SecretId): string | undefined {
+  return isTargetSecret(id) ? id.name.slice(ofTarget.length) : undefined;
+}
+
 export function isTargetSecret({ name, scope }: SecretId): boolean {
   return scope === clusterScope && name.startsWith(ofTarget);
 }

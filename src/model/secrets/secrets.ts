@@ -41,6 +41,14 @@ export function isServiceSecret({ name, scope }: SecretId): boolean {
   return /^\w[\w.-]{0,252}$/.test(name) && /^(_|[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)$/.test(scope);
 }
 
+/** The result of trying a stored login at its registry or backup target. Empty if all has worked. */
+export interface LoginTest {
+  /** Why it has failed, and what to do. */
+  problem?: string;
+  /** What the test could not show. */
+  warning?: string;
+}
+
 /** A secret as a person names it. */
 export interface SecretName {
   /** Without `stack`, also `STACK/NAME`. */

@@ -1,18 +1,20 @@
-// Adds, lists and removes the targets of backups. No operation returns their keys, or deletes a backup.
+// Adds, lists, tests and removes the targets of backups. No operation returns their keys, or deletes a backup.
 import { type TargetKeys, targetSecret } from '#model/backups/backups.ts';
 import { count } from '#model/core/count.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupStorage } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
+import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { deleteWithSecret, readValid, validated, writeNamed } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { checkExists, readRecord } from '#ops/store/read.ts';
+import { checkExists, readRecord, readRecords } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { isRemote } from '#plan/backups/repository.ts';
 import { minRetentionDaysOf } from '#plan/backups/retention.ts';
-import { backupSettingsOf } from '#plan/backups/settings.ts';
+import { backupSettingsOf, whyReadOnly } from '#plan/backups/settings.ts';
 import { sourcesOf } from '#plan/backups/slot-data.ts';
 import { parseTargetKeys, type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -74,6 +76,47 @@ async function refuseToLeaveBackups(context: OpContext, name: string, { location
       where: `backup-target/${name}`,
       next: 'Add the new location under another name. If it has a copy of these backups, use --force',
     });
+}
+
+/** A target that has passed a test. */
+export interface TestedBackupTarget {
+  name: string;
+  /** What the test has shown. */
+  message: string;
+  warnings: string[];
+}
+
+/**
+ * Tests a target for backups: a controller writes, reads and deletes a file there, or each node looks for its directory. Throws
+ * `not_found`, `conflict` in a drill, and `api_unreachable` if the test fails.
+ * @role operator
+ */
+export async function testBackupTarget(context: SecretsContext & AgentsContext, input: { name: string }): Promise<TestedBackupTarget> {
+  const name = idOf('backup-target', input.name);
+  const { record } = await readValid(context, 'backup-target', [name]);
+  if (!isRemote(record)) return { name, ...(await findDirectory(context, record.storage.location)) };
+  const refusal = whyReadOnly((await readValid(context, 'cluster', [])).record);
+  if (refusal !== undefined) throw new PhotonError('conflict', refusal);
+  const { problem, warning } = await withSecrets(context, (secrets) => secrets.test(targetSecret(name)));
+  if (problem !== undefined) throw new PhotonError('api_unreachable', problem);
+  return { name, message: 'a controller has written a file there, and read it again', warnings: warning === undefined ? [] : [warning] };
+}
+
+/** Throws `api_unreachable` unless some node has the directory, and no node that answers lacks it. */
+async function findDirectory(context: AgentsContext, path: string): Promise<Omit<TestedBackupTarget, 'name'>> {
+  const nodes = (await readRecords(context, 'node')).map(({ node_id: id }) => id);
+  const query = { sources: [path], projects: [], directory: path };
+  const { answers, errors } = await withAgents(context, (agents) =>
+    askEachNode(context, nodes, { limitMs: 15_000, atOnce: 32 }, (id, signal) => agents.findData(id, query, signal)),
+  );
+  const warnings = [...errors].map(([id, { message }]) => `could not ask node/${id}: ${message}`);
+  const lacking = nodes.filter((id) => answers.get(id)?.some(({ source }) => source === path) === false);
+  if (lacking.length > 0)
+    throw new PhotonError('api_unreachable', `could not find ${path} on ${lacking.join(', ')}`, {
+      next: "Create or mount it there as root, or choose another directory. A node's policy can also hide it from this test",
+    });
+  if (answers.size === 0) throw new PhotonError('api_unreachable', warnings[0] ?? 'the cluster has no node');
+  return { message: `${path} exists on ${count(answers.size, 'node')}; only a backup shows that it is writable`, warnings };
 }
 
 /** Lists the targets for backups. @role viewer for stacks */

@@ -1,5 +1,5 @@
 // The port through which operations reach the values of secrets. `src/api/cluster-secrets.ts` is its real implementation.
-import type { SecretContent, SecretId } from '#model/secrets/secrets.ts';
+import type { LoginTest, SecretContent, SecretId } from '#model/secrets/secrets.ts';
 import type { OpContext } from './context.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
@@ -21,6 +21,8 @@ export interface Secrets {
   read(id: SecretId, version?: string): Promise<{ version: string; value: Buffer }>;
   /** Deletes a secret. Throws `not_found`, and `conflict` if the secret is in use. */
   delete(id: SecretId): Promise<void>;
+  /** Lets the controller try a registry login, or the keys of an S3 or SFTP target. Throws `not_found`. */
+  test(id: SecretId): Promise<LoginTest>;
   /** Returns what each tag names now. The controller asks the registries with the logins of the stack. */
   digestsOf(stack: string, tags: readonly ServiceTag[]): Promise<ImageAnswer[]>;
   /** Returns the recipient for `age` whose files only controllers decrypt. A viewer gets it too. */

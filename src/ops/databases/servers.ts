@@ -2,6 +2,7 @@
 // Guarantees: a server that is created again finds its data and its passwords.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Resources, Service, ServiceInstance } from '#model/core/generated.ts';
+import { urlSecretOf } from '#model/databases/requests.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
 import { type Manifest, manifestOf } from '#ops/write/manifest.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -175,8 +176,21 @@ export interface ListedMember extends Pick<ServiceInstance, 'instance_id' | 'nod
   note?: string;
 }
 
+export interface ListedDatabase {
+  database: string;
+  /** Creates it. */
+  job: string;
+  /** Empty if its apps were deleted. */
+  services: string[];
+  /** Of its apps. */
+  stack?: string;
+  /** The secret of that stack with its connection string, for `showSecret`. */
+  secret: string;
+}
+
 export interface ListedServer {
   server: string;
+  stack?: string;
   image: string;
   /** `degraded`: it has a primary, and not all of its members are ready; or it has two primaries. `unknown`: the agent of its last primary does not report. */
   state: 'ready' | 'degraded' | 'unknown' | 'not ready' | 'stopped' | 'upgrading';
@@ -192,8 +206,7 @@ export interface ListedServer {
   archive_problems: string[];
   /** The stacks whose deployers may create databases on it. */
   allowed_stacks: string[];
-  /** `job` creates it. Without `services`, its apps were deleted. */
-  databases: { database: string; job: string; services: string[] }[];
+  databases: ListedDatabase[];
 }
 
 /** Lists the database servers and their databases. Needs no controller. @role viewer for stacks */
@@ -232,10 +245,13 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       database: sqlNameOf(one),
       job: jobNameOf(one),
       services: consumersOfDatabase(one, services).map(({ name }) => name),
+      ...(one.stack !== undefined && { stack: one.stack }),
+      secret: urlSecretOf(one).name,
     }));
     const own = archives.filter((one) => one.service === service.name && one.stack === service.stack);
     return {
       server: service.name,
+      ...(service.stack !== undefined && { stack: service.stack }),
       image,
       state,
       ...(members && { members }),

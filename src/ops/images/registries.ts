@@ -1,4 +1,4 @@
-// Saves, lists and deletes the cluster's logins for registries. No operation returns a login.
+// Saves, lists, tests and deletes the cluster's logins for registries. No operation returns a login.
 import { PhotonError } from '#model/core/errors.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
 import { isRegistryHost, loginId, loginIn, passwordProblem, type RegistryPassword } from '#plan/secrets/registry-logins.ts';
@@ -34,11 +34,27 @@ export async function loginRegistry(
 
 /** Deletes a login for a registry. Throws `not_found`. Running instances continue. @role deployer for stacks, changes */
 export async function logoutRegistry(context: SecretsContext, name: LoginName): Promise<LoginName> {
-  const id = idOf(name);
-  if (!(await hasSecret(context, id)))
-    throw new PhotonError('not_found', `there is no login for ${loginTitle(name)}`, { next: 'See: photoncloud-ctl registry list' });
+  const id = await existingId(context, name);
   await withSecrets(context, (secrets) => secrets.delete(id));
   return name;
+}
+
+/**
+ * Lets a controller try a saved login at its registry. Throws `not_found`, and `api_unreachable` unless the registry accepts it.
+ * @role deployer for stacks
+ */
+export async function testLogin(context: SecretsContext, name: LoginName): Promise<LoginName> {
+  const id = await existingId(context, name);
+  const { problem, warning } = await withSecrets(context, (secrets) => secrets.test(id));
+  if (warning !== undefined) throw new PhotonError('api_unreachable', `could not check the login: ${warning}`);
+  if (problem === undefined) return name;
+  throw new PhotonError('api_unreachable', problem, { next: `To replace it: photoncloud-ctl registry login ${name.registry}` });
+}
+
+async function existingId(context: OpContext, name: LoginName): Promise<SecretId> {
+  const id = idOf(name);
+  if (await hasSecret(context, id)) return id;
+  throw new PhotonError('not_found', `there is no login for ${loginTitle(name)}`, { next: 'See: photoncloud-ctl registry list' });
 }
 
 /** Lists the logins for registries: those for all services first, then by stack. @role viewer for stacks */

@@ -5,7 +5,7 @@ import type { WaitingMachine } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type JoinRefusal, checkNodeId, nodeIdOf, nodeOfMachine } from '#plan/nodes/join-admission.ts';
-import { isMachine } from '#plan/nodes/waiting-machines.ts';
+import { isMachine, shownMachines } from '#plan/nodes/waiting-machines.ts';
 import type { Write } from '#store/commit.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { type Changed, readValid, validated } from '#ops/store/change.ts';
@@ -17,7 +17,7 @@ import { recordIn } from '#plan/core/entries.ts';
 
 /**
  * Returns the documents of the machines that can still join: undecided ones, and approved ones that have not joined yet. `match`: only
- * machines whose id, host name, address or key begins with it.
+ * machines whose id, host name, address or key begins with it. Those that `shownMachines` chooses come first, so that no crowd hides one.
  * @role viewer
  */
 export async function listPendingMachines(
@@ -29,7 +29,9 @@ export async function listPendingMachines(
     const canJoin = machine?.decision !== 'rejected' && (machine?.used ?? []).length === 0;
     return canJoin && (match === undefined || (machine !== undefined && isMachine(machine, match)));
   });
-  return pending.map(printable);
+  const { shown } = shownMachines(pending.flatMap((found) => recordIn(found) ?? []));
+  const ranks = new Map<unknown, number>(shown.map((machine, at) => [machine, at]));
+  return pending.sort((a, b) => (ranks.get(recordIn(a)) ?? ranks.size) - (ranks.get(recordIn(b)) ?? ranks.size)).map(printable);
 }
 
 /**

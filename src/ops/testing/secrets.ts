@@ -27,6 +27,7 @@ export function memorySecrets(
       stage: (content) => vault.stage(content, context.operator),
       read: (id, version) => vault.read(id, version, context.operator),
       delete: (id) => vault.delete(id, context.operator),
+      test: () => Promise.resolve({ warning: 'no controller has tried it' }),
       digestsOf: (_stack, tags) => Promise.resolve(tags.map(({ image }) => registry(image))),
       publicKey: () => publicKeyOf(vault),
       internalRoot: () => Promise.resolve('the root'),

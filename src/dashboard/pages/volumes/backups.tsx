@@ -1,12 +1,13 @@
 // The backups of each slot, and the actions that make, verify and restore one.
 import { useState } from 'react';
+import { Link } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Field, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { Command, ctl, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+import { ctl, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
 type Backups = ResultOf<'listBackups'>[number];
 
@@ -17,19 +18,21 @@ const contents: Record<NonNullable<Backups['backup_content']>, string> = {
   files: 'Changing files; for a consistent copy, set backup.stop: true',
 };
 
-export function Backups() {
+/** Without `service`: those of all services. */
+export function Backups({ service: only }: { service?: string }) {
   const backups = useOperation('listBackups', {}, { watch: ['backup'] });
   return (
     <Section title="Backups" note="Readable: the node has restored its files. Verified: its databases have opened too">
       <LoadedTable
         label="backups"
         query={backups}
+        isShown={({ service }) => (only ?? service) === service}
         keyOf={slotOf}
         textOf={slotOf}
         empty={
           <Empty title="No backups yet">
             <p>With a target, every volume is backed up daily.</p>
-            <Command text={ctl('backup', 'target', 'add', '--help')} />
+            <Link href="/settings/backups">Add or test a backup target</Link>
           </Empty>
         }
         columns={[

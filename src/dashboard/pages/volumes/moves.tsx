@@ -13,13 +13,15 @@ type Move = ResultOf<'listMoves'>[number];
 
 const tones: Partial<Record<Move['phase'], Tone>> = { done: 'good', failed: 'bad', cancelled: 'idle' };
 
-export function Moves() {
+/** Without `service`: those of all services. */
+export function Moves({ service: only }: { service?: string }) {
   const moves = useOperation('listMoves', {}, { watch: ['move', 'volume-order'] });
   return (
     <Section title="Moves and restores" note="of the last day">
       <LoadedTable
         label="moves"
         query={moves}
+        isShown={({ service }) => (only ?? service) === service}
         keyOf={({ move_id: id, service }) => `${service}/${id}`}
         textOf={({ message, service }) => `${service} ${message}`}
         empty={<Empty title="No data has moved" />}

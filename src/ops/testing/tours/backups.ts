@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
+import { MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
@@ -89,4 +90,14 @@ export const tour: Tour = async (ops, context) => {
   await ops.removeBackupTarget(context, { name: 'far', force: true });
   await assert.rejects(ops.removeBackupTarget(context, { name: 'far' }), { code: 'not_found' });
   assert.equal((await ops.listBackups(context, {})).length, 2);
+
+  await ops.addBackupTarget(context, { name: 'near', location: '/srv/backups' });
+  for (const id of ['n1', 'n2']) await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1' });
+  const has = { foreign: [{ source: '/srv/backups', is_empty: true, writers: [], uses: [] }] };
+  const testOn = (nodes: Record<string, MemoryNode>) =>
+    ops.testBackupTarget({ ...context, openAgents: new MemoryAgents(nodes).openAgents }, { name: 'near' });
+  const { message, warnings } = await testOn({ n1: has });
+  assert.match(`${message} ${warnings.join()}`, /exists on 1 node;.* could not ask node.n2/);
+  await assert.rejects(testOn({ n1: has, n2: {} }), /could not find .srv.backups on n2$/);
+  await assert.rejects(testOn({}), /could not ask node.n1/);
 };

@@ -1,0 +1,157 @@
+// The command that joins a machine, and the machines that ask to join without a token.
+import { useState } from 'react';
+import { Link } from 'wouter';
+import { useMay } from '#dashboard/api/person.ts';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { CheckField, CopyField, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Facts, Failure, Notice, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { ctl, flags, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+
+type Machine = RecordOf<'waiting-machine'>;
+
+const roleLabels = {
+  ingress: 'Ingress: serves domains at the ports 80 and 443',
+  builder: 'Builder: fetches repositories and builds images',
+};
+
+/** The name and the roles of a new node: their input, their flags and their fields. */
+function useNewNode() {
+  const { bind, reset, values } = useFields({ node: '' });
+  const [roles, setRoles] = useState<string[]>([]);
+  const input = { node: values.node || undefined, roles };
+  const fields = (
+    <>
+      <TextField label="Name of the node" placeholder="The host name of the machine" {...bind('node')} />
+      {Object.entries(roleLabels).map(([role, label]) => (
+        <CheckField
+          key={role}
+          label={label}
+          checked={roles.includes(role)}
+          onChange={(isChecked) => setRoles(isChecked ? [...roles, role] : roles.filter((one) => one !== role))}
+        />
+      ))}
+    </>
+  );
+  const onClose = (): void => {
+    reset();
+    setRoles([]);
+  };
+  return { input, words: flags({ node: input.node, roles: roles.join() }), fields, onClose };
+}
+
+export function AddNode() {
+  const { fields, input, onClose, words } = useNewNode();
+  return (
+    <Action
+      label="Add a node"
+      look="primary"
+      title="Add a node"
+      operation="createToken"
+      input={{ ...input, ttlMs: 3_600_000, uses: 1 }}
+      changes={[{ subject: 'join token', action: 'create', notes: ['you get a command with which one machine joins, within an hour'] }]}
+      command={ctl('node', 'token', 'create', ...words)}
+      onClose={onClose}
+      showResult={(token) => <JoinSteps {...token} isIngress={input.roles.includes('ingress')} />}
+    >
+      {fields}
+    </Action>
+  );
+}
+
+function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf<'createToken'> & { isIngress: boolean }) {
+  const version = useRecords('controller').data?.[0]?.version;
+  const token = useRecords('join-token', id);
+  const node = token.data?.[0]?.used?.[0]?.node_id;
+  return (
+    <>
+      {warnings.map((text) => (
+        <Notice key={text} tone="warn" title={<Sentence text={text} />} />
+      ))}
+      <p>On the new machine, install the package of PhotonCloud {version}. Then run these commands there in a terminal, as root.</p>
+      {isIngress && (
+        <CopyField label="Free the ports 80 and 443" text="systemctl disable --now caddy" hint="Open them in its firewall too." />
+      )}
+      <CopyField label="Join the cluster" text={command} hint="It is shown only once. Keep it secret until you have used it." />
+      <CopyField label="Prepare Docker and the firewall" text={ctl('install')} />
+      {token.error && <Failure error={token.error} />}
+      <p role="status">
+        {node === undefined ? (
+          <Status tone="busy">Waiting for the machine</Status>
+        ) : (
+          <Status tone="good">
+            <Link href={`/nodes/${node}`}>{node} has joined</Link>
+          </Status>
+        )}
+      </p>
+    </>
+  );
+}
+
+/** Shows nothing while no machine waits. */
+export function WaitingMachines() {
+  const enabled = useMay('listPendingMachines');
+  const { data, error } = useOperation('listPendingMachines', {}, { watch: ['waiting-machine'], enabled });
+  if (error) return <Failure error={error} />;
+  // Invalid records are among the problems.
+  const machines = data?.filter((one) => one['invalid'] !== true) as Machine[] | undefined;
+  if (!machines?.length) return null;
+  return (
+    <Section title="Machines that ask to join" note="Any machine that reaches a controller can ask, under any name">
+      <Table
+        label="waiting machines"
+        rows={machines}
+        first={10}
+        keyOf={({ machine_id: id }) => id}
+        textOf={({ hostname, ip, key_sha256: key, machine_id: id }) => `${hostname} ${ip} sha256:${key} ${id}`}
+        columns={[
+          { title: 'Host name', cell: ({ hostname }) => <strong className="clipped">{printable(hostname)}</strong> },
+          { title: 'Address', kind: 'detail', cell: ({ ip }) => ip },
+          { title: 'Key', kind: 'detail', cell: ({ key_sha256: key }) => <code>{key.slice(0, 16)}…</code> },
+          { title: 'Asked', kind: 'detail', cell: (one) => (one.decision ? 'Approved' : <Time at={one.announced_at} />) },
+          { title: 'Actions', kind: 'actions', cell: (one) => <Decide key={one.key_sha256} {...one} /> },
+        ]}
+      />
+    </Section>
+  );
+}
+
+function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, remote_ip: remote }: Machine) {
+  const { fields, input, onClose, words } = useNewNode();
+  const [isCompared, setCompared] = useState(false);
+  const decided = (after: string) =>
+    [{ subject: `waiting-machine/${machine}`, action: 'update', differences: [{ path: 'decision', before: decision, after }] }] as const;
+  return (
+    <>
+      {decision === undefined && (
+        <Action
+          label="Approve"
+          title={`Approve ${printable(hostname)}`}
+          operation="approveMachine"
+          input={{ ...input, machine }}
+          changes={decided('approved')}
+          command={ctl('node', 'approve', machine, ...words)}
+          isIncomplete={!isCompared}
+          onOpen={() => setCompared(false)}
+          onClose={onClose}
+        >
+          <p>A node runs apps, and gets their secrets. Approve only a machine that you know.</p>
+          <Facts facts={{ Address: ip, 'Asked from': remote, Key: <code>sha256:{key}</code> }} />
+          <CheckField label="The machine has printed the same key" checked={isCompared} onChange={setCompared} />
+          {fields}
+        </Action>
+      )}
+      <Action
+        label="Reject"
+        look="danger"
+        title={`Reject ${printable(hostname)}`}
+        operation="rejectMachine"
+        input={{ machine }}
+        changes={decided('rejected')}
+        command={ctl('node', 'reject', machine)}
+      />
+    </>
+  );
+}

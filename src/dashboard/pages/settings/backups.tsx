@@ -1,0 +1,205 @@
+// The targets of backups, and what a restore needs after the loss of all machines.
+import { useQuery } from '@tanstack/react-query';
+import { useState } from 'react';
+import { Link } from 'wouter';
+import { call } from '#dashboard/api/client.ts';
+import { useMay } from '#dashboard/api/person.ts';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { changeOf } from '#dashboard/ui/changes.tsx';
+import { CheckField, CopyField, useFields } from '#dashboard/ui/fields.tsx';
+import { Empty, Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
+import { count, ctl, flags, Paragraph, printable, Status, Time } from '#dashboard/ui/text.tsx';
+import { blankTarget, storageOf, TargetFields, typeNames } from './target-fields.tsx';
+
+type Target = ResultOf<'listBackupTargets'>[number];
+
+export function BackupTargets() {
+  const targets = useOperation('listBackupTargets', {}, { watch: ['backup-target', 'backup', 'volume'] });
+  const isOperator = useMay('addBackupTarget');
+  const actionsOf = (one: Target) => (
+    <>
+      <Action
+        label="Test"
+        title={`Test the target ${one.name}`}
+        operation="testBackupTarget"
+        input={{ name: one.name }}
+        command={ctl('backup', 'target', 'test', one.name)}
+        showResult={(tested) => <Tested {...tested} />}
+      >
+        <p>{one.type === 'directory' ? 'Each node looks for the directory.' : 'A controller writes, reads and deletes a small file.'}</p>
+      </Action>
+      <SaveTarget targets={[one]} existing={one} />
+      <RemoveTarget {...one} />
+    </>
+  );
+  return (
+    <>
+      <Section
+        title="Backup targets"
+        note={<Link href="/volumes">Backups of volumes</Link>}
+        actions={targets.data && <SaveTarget targets={targets.data} />}
+      >
+        <LoadedTable
+          label="backup targets"
+          query={targets}
+          keyOf={({ name }) => name}
+          empty={
+            <Empty title="Nothing is backed up yet">
+              <p>Once an operator adds a backup target, each volume and each database is backed up daily.</p>
+            </Empty>
+          }
+          columns={[
+            { title: 'Target', cell: ({ name }) => <strong>{name}</strong> },
+            { title: 'Type', kind: 'detail', cell: (one) => `${typeNames[one.type]}${one.is_default ? ', default' : ''}` },
+            { title: 'Location', kind: 'detail', cell: ({ location }) => <span className="clipped">{printable(location)}</span> },
+            { title: 'Backups', kind: 'detail', cell: ({ backups }) => backups },
+            { title: 'Actions', kind: 'actions', cell: actionsOf },
+          ]}
+        />
+      </Section>
+      {isOperator && <Recovery />}
+    </>
+  );
+}
+
+function Tested({ message, warnings }: ResultOf<'testBackupTarget'>) {
+  return (
+    <Notice tone={warnings.length > 0 ? 'warn' : 'good'} title={`The test has passed${warnings.length > 0 ? ', with warnings' : ''}`}>
+      {[message, ...warnings].map((text) => (
+        <Paragraph key={text} text={printable(text)} />
+      ))}
+    </Notice>
+  );
+}
+
+/** Tests the target once. */
+function Saved({ excluded, name }: ResultOf<'addBackupTarget'>) {
+  const { data, error } = useQuery({
+    queryKey: ['testBackupTarget', name],
+    queryFn: ({ signal }) => call('testBackupTarget', { name }, { signal }),
+    staleTime: 'static',
+    refetchInterval: false,
+    meta: { watch: [] },
+    gcTime: 0,
+  });
+  return (
+    <>
+      <p role="status">
+        The target {name} is saved. {error ? 'Its test has failed: correct it with Change, or remove it.' : !data && 'Testing it…'}
+      </p>
+      {error ? <Failure error={error} /> : data && <Tested {...data} />}
+      {excluded.length > 0 && <Notice tone="warn" title={`Still excluded from backups: ${printable(excluded.join(', '))}`} />}
+    </>
+  );
+}
+
+/** Adds a target, or changes the `existing` one. */
+function SaveTarget({ targets, existing }: { targets: readonly Target[]; existing?: Target }) {
+  const fields = useFields(blankTarget(existing));
+  const [isCopied, setCopied] = useState(false);
+  const { name, type } = fields.values;
+  const storage = storageOf(fields.values);
+  const { hostKey, location, region } = storage;
+  const before = targets.find((one) => one.name === name);
+  const leftBehind = before && before.location !== location ? before.backups : 0;
+  const force = leftBehind > 0 && isCopied;
+  const note =
+    type === 'directory'
+      ? 'backups stay on the node that made them, so they survive neither its loss nor an intruder; S3 and SFTP do'
+      : 'keep its location, its keys and the recovery key outside of the cluster: a restore of everything needs all three';
+  const shown = before && { location: before.location, region: before.region, host_key: before.host_key };
+  const change = changeOf(`backup-target/${name}`, shown, { location, region, host_key: hostKey });
+  const reset = (): void => {
+    fields.reset();
+    setCopied(false);
+  };
+  return (
+    <Action
+      label={existing ? 'Change' : 'Add a backup target'}
+      {...(!existing && { look: 'primary' })}
+      title={existing ? `Change the target ${name}` : 'Add a backup target'}
+      operation="addBackupTarget"
+      input={{ name, force, ...storage }}
+      changes={[{ ...change, notes: [note] }]}
+      command={ctl('backup', 'target', 'add', name || 'NAME', location || 'LOCATION', ...flags({ region, 'host-key': hostKey, force }))}
+      isIncomplete={leftBehind > 0 && !isCopied}
+      onOpen={reset}
+      onClose={reset}
+      showResult={(added) => <Saved {...added} />}
+    >
+      <TargetFields {...fields} isNamed={existing !== undefined} />
+      {leftBehind > 0 && (
+        <CheckField
+          label={`I have copied its ${count(leftBehind, 'backup')} to the new location`}
+          checked={isCopied}
+          onChange={setCopied}
+        />
+      )}
+    </Action>
+  );
+}
+
+function RemoveTarget({ backups, name, services }: Target) {
+  const [force, setForce] = useState(false);
+  const uses = `it has ${count(backups, 'backup')}, and is in use by ${count(services.length, 'service')}`;
+  const isUsed = backups + services.length > 0;
+  return (
+    <Action
+      label="Remove"
+      look="danger"
+      title={`Remove the target ${name}`}
+      operation="removeBackupTarget"
+      input={{ name, force }}
+      changes={[{ subject: `backup-target/${name}`, action: 'delete', notes: [uses, 'its keys are deleted, and its files stay'] }]}
+      command={ctl('backup', 'target', 'remove', name, ...flags({ force }))}
+      isIncomplete={isUsed && !force}
+      onOpen={() => setForce(false)}
+    >
+      {isUsed && <CheckField label="Its backups can't be restored until I add it again" checked={force} onChange={setForce} />}
+    </Action>
+  );
+}
+
+function Recovery() {
+  const controllers = useRecords('controller');
+  return (
+    <Section title="Backup of the cluster" note="Its records and keys, which open all other backups">
+      <Loaded query={controllers}>
+        {(found) => (
+          <div className="card padded column">
+            <ClusterBackup backups={found.flatMap(({ backup }) => backup ?? [])} />
+            <p>
+              To restore everything after all machines are lost, keep three things outside of the cluster: the location of the oldest S3 or
+              SFTP target, its keys, and the <strong>recovery key</strong>. The installer has printed that key once; it starts with{' '}
+              <code>AGE-SECRET-KEY-1</code>. The cluster does not have it.
+            </p>
+            <details>
+              <summary>If you do not have the recovery key</summary>
+              <CopyField
+                label="Create a new one in a terminal, as root on a controller's machine"
+                text={ctl('cluster', 'recovery-key')}
+                hint="Earlier backups still need the previous key."
+              />
+            </details>
+          </div>
+        )}
+      </Loaded>
+    </Section>
+  );
+}
+
+function ClusterBackup({ backups }: { backups: readonly NonNullable<RecordOf<'controller'>['backup']>[] }) {
+  if (backups.length === 0) return <Status tone="warn">No recovery key, and no backup</Status>;
+  const failed = backups.find((one) => one.failed)?.failed;
+  if (failed) return <Status tone="bad">A controller could not {failed} it</Status>;
+  const { at, copied } = backups.find((one) => one.copied?.target) ?? backups.find((one) => one.copied) ?? {};
+  if (!copied) return <Status tone="warn">Not at an S3 or SFTP target yet</Status>;
+  return (
+    <p>
+      <Status tone="good">{copied.target === undefined ? 'Copied by a command' : `Saved at ${copied.target}`}</Status> · <Time at={at} />
+    </p>
+  );
+}

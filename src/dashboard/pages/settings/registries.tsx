@@ -1,0 +1,108 @@
+// The logins for private registries.
+import { useOwnStack } from '#dashboard/api/person.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { nameRule, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
+import { ctl, flags, Paragraph, printable, Time } from '#dashboard/ui/text.tsx';
+
+type Login = ResultOf<'listLogins'>[number];
+
+export function Registries() {
+  const logins = useOperation('listLogins', {}, { watch: ['secret'] });
+  return (
+    <Section title="Registry logins" note="For private images" actions={logins.data && <AddLogin logins={logins.data} />}>
+      <LoadedTable
+        label="registry logins"
+        query={logins}
+        keyOf={({ registry, stack }) => `${stack} ${registry}`}
+        textOf={({ registry, stack = '' }) => `${stack} ${registry}`}
+        empty={
+          <Empty title="No registry logins yet">
+            <p>Public images need none. For a private image, add its registry.</p>
+          </Empty>
+        }
+        columns={[
+          { title: 'Registry', cell: ({ registry }) => <strong className="clipped">{registry}</strong> },
+          { title: 'Stack', cell: ({ stack }) => stack ?? <span className="muted">All</span> },
+          { title: 'Set by', kind: 'detail', cell: ({ updated_by: author }) => <span className="muted">{author}</span> },
+          { title: 'Updated', kind: 'detail', cell: ({ updated_at: at }) => <Time at={at} /> },
+          { title: 'Actions', kind: 'actions', cell: (one) => <LoginActions {...one} /> },
+        ]}
+      />
+    </Section>
+  );
+}
+
+const accepted = <Notice tone="good" title="The registry accepts the login" />;
+
+function LoginActions({ registry, stack }: Login) {
+  const common = { input: { registry, stack }, stack };
+  return (
+    <>
+      <Action
+        label="Test"
+        title={`Test the login for ${registry}`}
+        operation="testLogin"
+        command={ctl('registry', 'test', registry, ...flags({ stack }))}
+        showResult={() => accepted}
+        {...common}
+      >
+        <p>A controller logs in at the registry.</p>
+      </Action>
+      <Action
+        label="Remove"
+        look="danger"
+        title={`Remove the login for ${registry}`}
+        operation="logoutRegistry"
+        changes={[{ subject: `login for ${registry}`, action: 'delete', notes: ['running instances continue; new pulls have no login'] }]}
+        command={ctl('registry', 'logout', registry, ...flags({ stack }))}
+        {...common}
+      />
+    </>
+  );
+}
+
+function AddLogin({ logins }: { logins: readonly Login[] }) {
+  const own = useOwnStack();
+  const { bind, reset, values } = useFields({ registry: '', stack: own ?? '', username: '', password: '' });
+  const [registry, stack] = [values.registry.trim().replaceAll(/^https?:\/\/|\/$/g, ''), values.stack || undefined];
+  const exists = logins.some((one) => one.registry === registry && one.stack === stack);
+  const notes = [`it is for the images of ${stack === undefined ? 'all stacks' : `the stack ${stack}`}`];
+  return (
+    <Action
+      label="Add a registry"
+      look="primary"
+      title="Add a login for a registry"
+      operation="loginRegistry"
+      input={{ ...values, registry, stack }}
+      changes={[{ subject: `login for ${registry || 'a registry'}`, action: exists ? 'update' : 'create', notes }]}
+      command={ctl('registry', 'login', registry || 'HOST', ...flags({ user: values.username || 'USER', stack }))}
+      onClose={reset}
+      showResult={({ unchecked }) =>
+        unchecked === undefined ? (
+          accepted
+        ) : (
+          <Notice tone="warn" title="The login is saved, but could not be checked">
+            <Paragraph text={printable(unchecked)} />
+          </Notice>
+        )
+      }
+    >
+      <div className="fields">
+        <TextField
+          label="Registry"
+          hint="What the names of its images start with."
+          placeholder="registry.example.com"
+          required
+          {...bind('registry')}
+        />
+        <TextField label="Stack" placeholder="All stacks" required={own !== undefined} {...nameRule} {...bind('stack')} />
+        <TextField label="User name" required {...bind('username')} />
+        <SecretField label="Password or token" required {...bind('password')} />
+      </div>
+    </Action>
+  );
+}

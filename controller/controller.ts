@@ -254,6 +254,11 @@ export class Controller {
     return this.#mirror.revision;
   }
 
+  /** Its copy of the cluster's keys. */
+  get mirror(): Pick<Mirror, 'entries' | 'get' | 'onChange' | 'state'> {
+    return this.#mirror;
+  }
+
   /** The records of the cluster, as last read from the store. */
   get tables(): ClusterTables {
     return this.#view.tables;

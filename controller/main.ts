@@ -30,6 +30,8 @@ import { workerArgument } from './api/people/parser/protocol.ts';
 import { type Api, type ApiOptions, createApi } from './api/server.ts';
 import { type ControllerSettings, readSettings } from '#controller/config/config.ts';
 import { type Controller, createController } from './controller.ts';
+import { EventCopier } from './events/event-copier.ts';
+import { EventLog } from './events/event-log.ts';
 import { clusterTargetOf } from '#plan/install/recovery/cluster-backups.ts';
 import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluster-backups.ts';
 import { createControllerMetrics } from './metrics.ts';
@@ -76,7 +78,8 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const neededImages: ApiOptions['neededImages'] = (images) => running.controller?.neededImages(images);
   const imageSources: ApiOptions['imageSources'] = (image, receiver) =>
     running.controller?.knowsCluster() ? imageSourcesFor(running.controller.tables, image, receiver) : undefined;
-  const ofApi = { store, log, audit, endpoints, inspector, neededImages, imageSources };
+  const eventLog = openEventLog(stateFile('events')?.concat('.db'), log);
+  const ofApi = { eventLog, store, log, audit, endpoints, inspector, neededImages, imageSources };
   const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
   const identityFile = stateFile('controller')?.concat('.json');
   const network = networkOf(settings, { store, endpoints });
@@ -105,6 +108,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const ofAlerts = { lead: () => controller.lead(), inspect: () => inspector.state(), send: sendAlert };
   const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id });
   const follower = api && new Follower({ ...ports, lead: ofAlerts.lead, contextOf: api.contextOf, clusterId: cluster.cluster_id });
+  const copier = eventLog && new EventCopier({ ...ports, ...ofAlerts, eventLog, mirror: controller.mirror, clusterId: cluster.cluster_id });
   continueAfterExceptions(log);
   log.info({ endpoints: endpoints(), leaf_days: settings.api?.leaf_days, signs: api !== undefined }, 'started; reading the store');
   await whenAborted(signal);
@@ -114,12 +118,18 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   await alerts.close();
   await api?.close();
   await controller.close();
+  await copier?.close();
+  await eventLog?.close();
   await users.close();
   chainWitness.close();
   await audit.close();
   await health.close();
   await store.close();
   authorities?.close();
+}
+
+function openEventLog(path: string | undefined, log: Log): EventLog | undefined {
+  return path === undefined ? undefined : new EventLog({ path, clock: systemClock, log });
 }
 
 function networkOf({ api, cluster }: ControllerSettings, { store, endpoints }: Pick<ApiParts, 'store' | 'endpoints'>): NodeNetwork {
@@ -166,7 +176,7 @@ async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log):
 }
 
 interface ApiParts
-  extends Pick<ApiOptions, 'store' | 'audit' | 'authorities' | 'endpoints' | 'inspector' | 'neededImages' | 'imageSources'> {
+  extends Pick<ApiOptions, 'store' | 'audit' | 'authorities' | 'endpoints' | 'eventLog' | 'inspector' | 'neededImages' | 'imageSources'> {
   log: Log;
 }
 

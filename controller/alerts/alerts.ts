@@ -2,13 +2,12 @@
 // Guarantees: an alert is in the store before it is sent, so the next leader repeats an unconfirmed one with the same id. Only while the
 // store is full or frozen does the state stay in memory. A slow channel delays no other. Without a channel, no record is parsed.
 // Callers must: call `close`.
-import type { ParsedEntry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { clusterPrefix, keyOf, prefixOf } from '#model/core/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { alertSecret } from '#model/secrets/secrets.ts';
 import {
   afterAttempt,
@@ -26,6 +25,7 @@ import type { ClusterPorts, Guard, KeyValue, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { commitOne } from '#store/commit.ts';
 import type { Vault } from '#store/secrets/vault.ts';
+import { factsOf } from './problem-facts.ts';
 import type { Delivery } from './send.ts';
 
 /** A controller that leads, and has a live copy of the cluster. */
@@ -59,7 +59,6 @@ const everyMs = 5000;
 export class Alerts {
   readonly #options: AlertsOptions;
   readonly #timer: Timer;
-  readonly #parsed = new WeakMap<KeyValue, ParsedEntry | undefined>();
   readonly #progress = new Map<string, Progress>();
   readonly #running = new Map<string, Promise<void>>();
   #access: ProblemFacts['access'];
@@ -96,14 +95,9 @@ export class Alerts {
     if (channels.size === 0) return;
     // Without an answer, a full store does not count as repaired.
     this.#access = await this.#options.inspect().catch(() => this.#access);
-    const all = [...lead.entries(clusterPrefix(clusterId))].flatMap((kv) => {
-      if (!this.#parsed.has(kv)) this.#parsed.set(kv, parseEntry(clusterId, kv));
-      return this.#parsed.get(kv) ?? [];
-    });
-    // Unknown keys and waiting machines are notices, and a frozen controller reports that in its record.
-    const facts = { all, leader: 'this', nowMs: clock.now(), strays: [], waiting: 0, previousMeta: undefined, access: this.#access };
+    const facts = factsOf(clusterId, lead, { leader: 'this', nowMs: clock.now(), access: this.#access });
     const problems = findProblems(facts);
-    for (const channel of validRecordsOf(all, 'alert-channel')) this.#begin(channel.name, () => this.#serve(lead, channel, problems));
+    for (const channel of validRecordsOf(facts.all, 'alert-channel')) this.#begin(channel.name, () => this.#serve(lead, channel, problems));
   }
 
   async #serve({ term }: Lead, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {

@@ -3,7 +3,7 @@
 import { hostname } from 'node:os';
 import type { Random } from '#platform/ports.ts';
 import type { Controller } from '#model/core/generated.ts';
-import type { StoreInspector } from '#ops/core/context.ts';
+import type { OpContext, StoreInspector } from '#ops/core/context.ts';
 import { explainReason, withDetails } from '#model/explain/reasons.ts';
 import type { StoreRefusal } from '#plan/store/store-trust.ts';
 import { Vault } from '#store/secrets/vault.ts';
@@ -30,6 +30,7 @@ const retryMs = 1000;
 export interface ApiOptions extends MachineOptions {
   random: Random;
   inspector?: StoreInspector;
+  eventLog?: OpContext['eventLog'];
   /** The store's endpoints for this controller; by default the same. */
   members?: () => readonly string[];
   leafLifetimeMs?: number;

@@ -149,6 +149,7 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
   const open = await storeOpener(flags, terminal, settings.timeoutMs);
   const operations = await import('#ops/index.ts');
   const { credentialOperations } = await import('#cli/api/direct-credentials.ts');
+  const { pastOperations } = await import('#cli/api/direct-past.ts');
   const over: DirectContext['over'] = (options, exceptions) => {
     const unguarded = open(options);
     const opened = { ...unguarded, store: withFormatGuard(unguarded.store, clusterId, exceptions) };
@@ -171,7 +172,11 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
     const person = () => personOf(opened, clusterId, user);
     return {
       ...context,
-      ops: { ...directOperations(operations, context), ...credentialOperations(context, person, settings.username !== undefined) },
+      ops: {
+        ...directOperations(operations, context),
+        ...credentialOperations(context, person, settings.username !== undefined),
+        ...pastOperations(context, person, settings.timeoutMs),
+      },
     };
   };
   const { endpoints, learn } = await openLearnedEndpoints(settings, flags, env);

@@ -34,7 +34,7 @@ export {
 } from '#ops/access/credentials.ts';
 
 // Reading records
-export { followEvents, listEvents } from '#ops/explain/events.ts';
+export { followEvents, listEvents, listPastProblems } from '#ops/explain/events.ts';
 export { describeRecords } from '#ops/explain/describe.ts';
 export { getRecords, listRecords } from './records/get.ts';
 export { completeName } from '#ops/store/short-names.ts';

@@ -25,7 +25,7 @@ import { type AgentAccess, agentsOf } from './person-agents.ts';
 import { storeAccessOf } from './person-store.ts';
 
 /** The controller's own access, which is unlimited. */
-export interface ContextParts extends AgentAccess, Pick<OpContext, 'random'> {
+export interface ContextParts extends AgentAccess, Pick<OpContext, 'eventLog' | 'random'> {
   secrets: SecretsApi;
   keys: KeyApi;
   credentials: Credentials;
@@ -52,6 +52,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     random,
     signal,
     giveWay,
+    eventLog: parts.eventLog,
     compute: (work) => parts.computations.run(person.name, signal, work),
     holdCluster: (work) => parts.computations.hold(person.name, signal, work),
     parse: (name, input) => parts.computations.parse(person.name, signal, name, input),

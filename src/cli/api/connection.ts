@@ -57,14 +57,14 @@ export class Connection {
   /** The one that answered last comes first. */
   #servers: Server[] = [];
 
-  /** `timeoutMs`: for a new connection. */
-  constructor(login: Login & Partial<SavedLogin>, timeoutMs: number) {
+  /** `timeoutMs`: for a new connection. `own`: the certificate of a login without a credential. */
+  constructor(login: Login & Partial<SavedLogin>, timeoutMs: number, own?: Connection['own']) {
     const { credential } = login;
     this.headers = credential && 'token' in credential ? { authorization: `Bearer ${credential.token}` } : {};
     this.own =
       credential && 'cert_file' in credential
         ? { certPem: readText(credential.cert_file), keyPem: readText(credential.key_file) }
-        : undefined;
+        : own;
     this.#silenceMs = Math.max(silenceMs, timeoutMs);
     this.learn(login);
     const create = this.#agent.createConnection.bind(this.#agent);

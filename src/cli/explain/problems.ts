@@ -1,9 +1,12 @@
-// problems: lists what is wrong now.
+// problems: lists what is wrong now, or was in a time range.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
+import type { PastFilter } from '#ops/explain/events.ts';
+import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#platform/terminal.ts';
+import { mostListed, warnIfCut } from './events.ts';
 
 const tones = { critical: 'bad', warning: 'warn', notice: 'dim' } as const;
 
@@ -11,18 +14,37 @@ export function addProblemsCommand(program: Command): void {
   program
     .command('problems')
     .description('list what is wrong now; exit code 1 if a problem is critical')
-    .run(async (context) => {
+    .option('--since <time>', 'list the problems since this time, or this long ago, with their ends: 2026-12-01T22:00:00Z, 12h')
+    .option('--until <time>', 'list the problems until this time, or this long ago')
+    .run(async (context, { since, until }) => {
+      if ((since ?? until) !== undefined) return printPast(context, { since, until });
       const { colour, out } = context.terminal;
       const problems = await context.ops.listProblems();
       printResult(context, problems, () => {
         if (problems.length === 0) out('no problems\n');
         for (const one of problems) {
-          const since = one.since === undefined ? '' : `, since ${one.since}`;
-          out(`${paint(one.severity, tones[one.severity], colour)}${since}\n${problemText(one, colour)}`);
+          const start = one.since === undefined ? '' : `, since ${one.since}`;
+          out(`${paint(one.severity, tones[one.severity], colour)}${start}\n${problemText(one, colour)}`);
         }
       });
       return problems.some(({ severity }) => severity === 'critical') ? exitCodes.failed : exitCodes.done;
     });
+}
+
+async function printPast(context: Context, range: PastFilter): Promise<number> {
+  const { colour, err, out } = context.terminal;
+  const [problems, events] = await Promise.all([
+    context.ops.listPastProblems({ ...range, limit: mostListed }),
+    context.ops.listEvents({ ...range, subject: 'cluster', notable: true }),
+  ]);
+  for (const one of events) if (one.mark === 'gap') err(`${one.first_at} to ${one.last_at}: ${one.message}\n`);
+  warnIfCut(context, problems);
+  printResult(context, problems, () => {
+    if (problems.length === 0) out('no problems were recorded in this time\n');
+    for (const { ended_at: end = 'now', message, reason, severity, since, subject } of problems)
+      out(`${paint(severity, tones[severity], colour)}, ${since} to ${end}\n  ${visible(`${subject}: ${reason}: ${message}`)}\n`);
+  });
+  return exitCodes.done;
 }
 
 /** Formats a problem as two indented lines: the cause, and the advice. */

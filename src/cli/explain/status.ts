@@ -46,9 +46,11 @@ async function printStatus(context: Context, status: ClusterStatus): Promise<voi
   const { colour, out } = terminal;
   const wide = output === 'wide';
   const kinds: Kind[] = wide ? ['node', 'service', 'instance'] : ['node', 'service'];
+  // Without the internal jobs.
+  const names = new Set(status.services.map(({ name }) => name));
   const tables = await Promise.all(
     kinds.map(async (kind) => {
-      const records = await context.ops.listRecords({ kind });
+      const records = (await context.ops.listRecords({ kind })).filter(({ id }) => wide || kind !== 'service' || names.has(id));
       return records.length === 0 ? '' : `\n${await renderRecords(context, kind, records, wide, status)}`;
     }),
   );

@@ -17,6 +17,17 @@ export function outOfMemoryText(limit: number | undefined): string {
   return limit === undefined ? 'its node ran out of memory' : `out of memory, with a limit of ${bytesText(limit)}`;
 }
 
+/** Engines report the end by a signal as 128 plus its number. */
+const signalTexts: Readonly<Record<number, string>> = {
+  4: ' (SIGILL)',
+  6: ' (SIGABRT)',
+  7: ' (SIGBUS)',
+  8: ' (SIGFPE)',
+  9: ' (SIGKILL)',
+  11: ' (SIGSEGV)',
+  15: ' (SIGTERM)',
+};
+
 function withOutput(sentence: string, output: string | undefined): string {
   return output === undefined ? sentence : `${sentence}; last output: ${output}`;
 }
@@ -72,7 +83,8 @@ export const appReasons = {
   ),
   exited: row(
     { exit_code: 'number?' },
-    ({ exit_code: code }) => (code === undefined ? 'the app exited; the exit code is unknown' : `the app exited with code ${code}`),
+    ({ exit_code: code }) =>
+      code === undefined ? 'the app exited; the exit code is unknown' : `the app exited with code ${code}${signalTexts[code - 128] ?? ''}`,
     ({ output, replace }) => `read ${output}; then ${replace}`,
   ),
   not_restarted: row(

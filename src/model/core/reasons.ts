@@ -1,4 +1,5 @@
 // Reasons that are about any record.
+import { listed } from './phrases.ts';
 import { fact, row } from './reason-row.ts';
 
 export const recordReasons = {
@@ -14,6 +15,11 @@ export const recordReasons = {
     ({ key }) => `${key}: the record is invalid and was skipped`,
     ({ edit }) => `fix the record: ${edit}`,
   ),
+  changed_by: fact(
+    { verb: 'text', user: 'text', fields: 'texts?' },
+    ({ fields = [], user, verb }) => `${verb} by ${user}${fields.length > 0 ? `: ${listed(fields)}` : ''}`,
+  ),
+  history_gap: fact({}, () => 'this controller has no events or problems of this time; another controller may have them'),
   mended: fact({ key: 'text' }, ({ key }) => `${key} is valid again, or deleted`),
   unknown_field: row(
     { path: 'text', nearest: 'text?' },

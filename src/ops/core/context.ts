@@ -3,6 +3,7 @@ import type { Clock, Random, Store } from '#platform/ports.ts';
 import type { Person } from '#plan/access/person.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import type { StoreAccessFacts } from '#plan/explain/doctor/facts.ts';
+import type { ListedEvent, PastProblem, PastQuery } from '#plan/explain/past-events.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 
@@ -32,6 +33,8 @@ export interface OpContext {
   store: Store;
   /** Without it, `diagnoseCluster` reports these facts as not checked, and other operations do not notice a full store. */
   inspector?: StoreInspector;
+  /** What a controller has kept of all stacks. An operation must pass `stacks` on. */
+  eventLog?: { events(query: PastQuery): ListedEvent[]; problems(query: PastQuery): PastProblem[] } | undefined;
   clusterId: string;
   clock: Clock;
   random: Random;

@@ -1,4 +1,4 @@
-// Lists and follows the events of the cluster, or of one subject.
+// Lists and follows the events of the cluster or of one subject, and lists past problems.
 import type { Entry, StoredValue } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -6,6 +6,8 @@ import type { Event } from '#model/core/generated.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { eventId, type EventKind } from '#plan/core/event.ts';
+import type { ListedEvent, PastProblem, PastQuery } from '#plan/explain/past-events.ts';
+import { parseTime } from '#ops/access/audit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { findKind, kindOf, parseIds } from '#ops/store/kinds.ts';
 import { checkExists, documentOf, type Found, listKind, reportedPrefixes } from '#ops/store/read.ts';
@@ -76,14 +78,67 @@ function eventDocument({ entry }: FoundEvent): EventDocument {
   return documentOf('event', entry) as unknown as EventDocument;
 }
 
+/** A part of the last 30 days. `subject` can also be `stack/NAME`. */
+export interface PastFilter extends EventFilter {
+  /** A time, or a duration before now such as `12h`. */
+  since?: string | undefined;
+  /** As `since`. */
+  until?: string | undefined;
+  /** Returns only the newest ones: 1,000 by default, and at most 5,000. */
+  limit?: number | undefined;
+}
+
+/** The input of `listEvents`. */
+export interface EventSelection extends PastFilter {
+  /** Selects only deployments, crashes, lost nodes, failures, and changes by users. */
+  notable?: boolean | undefined;
+}
+
+/** Checks whether only a controller can answer, as the store has just the last hours. */
+export function needsController({ subject, ...range }: EventSelection): boolean {
+  return Object.values(range).some((one) => one !== undefined && one !== false) || stackIn(subject) !== undefined;
+}
+
+function stackIn(subject = ''): string | undefined {
+  return /^stacks?\/([^/]+)$/.exec(subject)?.[1];
+}
+
+function queryOf({ clock, clusterId, stacks }: OpContext, { limit = 1000, since, subject, until }: PastFilter): PastQuery {
+  const sinceMs = since === undefined ? 0 : parseTime(since, clock.now());
+  const untilMs = until === undefined ? Number.MAX_SAFE_INTEGER : parseTime(until, clock.now(), '--until');
+  if (untilMs < sinceMs) throw new PhotonError('invalid_argument', 'the time range ends before it begins', { where: '--until' });
+  if (!Number.isInteger(limit) || limit < 1 || limit > 5000)
+    throw new PhotonError('invalid_argument', `${limit} is not a valid limit`, { expected: 'a whole number from 1 to 5000' });
+  const stack = stackIn(subject);
+  const about = stack === undefined ? (subject === undefined ? subject : parseSubject(clusterId, subject)) : { kind: 'stack' as const, id: stack };
+  return { sinceMs, untilMs, limit, stacks, subject: about };
+}
+
+function logOf({ eventLog }: OpContext): NonNullable<OpContext['eventLog']> {
+  if (eventLog) return eventLog;
+  throw new PhotonError('unsupported', 'this controller keeps no past events or problems', { next: 'Start it with --state-dir' });
+}
+
 /**
- * Returns recent events, newest last. Throws `invalid_argument` for a malformed subject, or if the cluster does not exist.
+ * Returns events, newest last: those of the last hours from the store, or with anything but the subject of a record, those that the
+ * controller keeps for 30 days. Throws `invalid_argument` for a malformed filter, or if the cluster does not exist.
  * @role viewer for stacks
  */
-export async function listEvents(context: OpContext, { subject }: EventFilter): Promise<EventDocument[]> {
+export async function listEvents(context: OpContext, selection: EventSelection): Promise<ListedEvent[]> {
+  const { notable, subject } = selection;
+  if (needsController(selection)) return logOf(context).events({ ...queryOf(context, selection), notable });
   const found = await readEvents(context, subject === undefined ? undefined : parseSubject(context.clusterId, subject));
   if (found.length === 0) await checkExists(context);
-  return found.map(eventDocument);
+  return found.map(({ entry }) => entry.record);
+}
+
+/**
+ * Returns the problems that held in a time range, with their beginnings and ends; those that still hold come last. Throws
+ * `invalid_argument` for a malformed filter.
+ * @role viewer for stacks
+ */
+export async function listPastProblems(context: OpContext, filter: PastFilter): Promise<PastProblem[]> {
+  return logOf(context).problems(queryOf(context, filter));
 }
 
 /** Events that arrived together, newest last. */

@@ -1,10 +1,11 @@
 // Shows the state of stacks.
 import type { OpContext } from '#ops/core/context.ts';
-import { listKind } from '#ops/store/read.ts';
+import { type Found, listKind } from '#ops/store/read.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { describeFollowing } from './following.ts';
 import { findStack, servicesByStack } from './records.ts';
 import { readStates, type ServiceState } from './state.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { recordsIn, recordIn } from '#plan/core/entries.ts';
 
 /** A stack with the state of its services. */
@@ -19,13 +20,17 @@ export interface StackSummary {
 /** Returns all stacks, also those without a service yet. Throws `invalid_argument` if the cluster does not exist. @role viewer for stacks */
 export async function listStacks(context: OpContext): Promise<StackSummary[]> {
   const stacks = await servicesByStack(context);
-  const states = new Map((await readStates(context, [...stacks.values()].flat())).map((one) => [one.service, one]));
+  const states = new Map((await readStates(context, withoutInternal([...stacks.values()].flat()))).map((one) => [one.service, one]));
   return [...stacks]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([stack, services]) => {
       const own = services.flatMap((found) => (found.ok && states.get(String(found.ids['name']))) || []);
       return { stack, ready: own.filter(isDone).length, services: own.length, state: services.length === 0 ? 'waiting' : worstOf(own) };
     });
+}
+
+function withoutInternal(services: readonly Found<'service'>[]): Found<'service'>[] {
+  return services.filter((found) => !recordsIn([found]).some(isInternalJob));
 }
 
 /** Returns the state of the service that most needs attention. */
@@ -37,7 +42,9 @@ function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
 export async function* stackStatus(context: OpContext, { stack }: { stack: string }): AsyncGenerator<MessageEvent, ServiceState[]> {
   const { services } = yield* findStack(context, stack);
   yield* describeFollowing(context, stack);
-  return await readStates(context, services);
+  const shown = new Set(recordsIn(withoutInternal(services)).map(({ name }) => name));
+  // An internal job that has not succeeded explains what a service waits for.
+  return (await readStates(context, services)).filter((one) => shown.has(one.service) || !isDone(one));
 }
 
 /** A service or job, of a stack or not. */
@@ -46,11 +53,11 @@ export interface ServiceSummary extends ServiceState {
   is_job?: true;
 }
 
-/** Returns the state of all valid services and jobs, or of those with this stack or name. @role viewer for stacks */
+/** Returns the state of the valid services and jobs, or of those with this stack or name; internal jobs only by name. @role viewer for stacks */
 export async function listServices(context: OpContext, only: { stack?: string; service?: string }): Promise<ServiceSummary[]> {
   const all = await listKind(context, 'service');
   const records = new Map(recordsIn(all).map((record) => [record.name, record]));
-  const found = all.filter((one) => {
+  const found = (only.service === undefined ? withoutInternal(all) : all).filter((one) => {
     const record = recordIn(one);
     return record && (only.stack ?? record.stack) === record.stack && (only.service ?? record.name) === record.name;
   });

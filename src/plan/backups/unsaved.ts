@@ -2,9 +2,8 @@
 import { dataVolumes, isMachineFile } from '#model/volumes/mounts.ts';
 import type { Service, Volume } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { marker } from '#model/databases/marker.ts';
 import { copiesOf, databaseSuffix } from '#plan/volumes/copy-ids.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf, type SettingsTables } from './settings.ts';
 import { usedSourcesOf } from './slot-data.ts';
@@ -18,7 +17,7 @@ export function unsavedData(
   const records = Map.groupBy(volumes, ({ service }) => service);
   const writers = services.flatMap((service) => {
     // No record shows where a job has written. Those of `run` and `db upgrade` use the volumes of a service.
-    if (service.kind === 'job' && (isOneOff(service) || service.metadata?.[marker])) return [];
+    if (isInternalJob(service)) return [];
     const ofJob = service.kind === 'job' ? dataVolumes(service.run).map(({ source }) => source) : [];
     const unplaced = [...ofJob, ...networkDataOf(service.run)].map((source) => ({ source, place: source }));
     const recorded = (records.get(service.name) ?? []).flatMap((volume) =>

@@ -2,6 +2,7 @@
 // Guarantees: the job has a name of its own, so the grant of the service does not cover it. It gets no calls and no port of the machine.
 import type { MTLSPolicy, Run, SecretUse, Service } from '#model/core/generated.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
+import { marker } from '#model/databases/marker.ts';
 import { serviceOnly } from '#model/jobs/rules.ts';
 import { isImageId } from '#plan/images/reference.ts';
 
@@ -27,6 +28,11 @@ const runOf = 'photoncloud.run_of';
 /** Checks whether a service is the job that `run` creates for one command. It has a stack only for its names and volumes. */
 export function isOneOff({ kind, metadata }: Service): boolean {
   return kind === 'job' && metadata?.[runOf] !== undefined;
+}
+
+/** Checks whether a service is a job that the cluster has created for its own work: for `run`, or for a managed database. */
+export function isInternalJob(service: Service): boolean {
+  return isOneOff(service) || (service.kind === 'job' && service.metadata?.[marker] !== undefined);
 }
 
 /** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */

@@ -21,6 +21,7 @@ import { Credentials } from '#store/access/credentials.ts';
 import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Api, createApi } from '#controller/api/server.ts';
+import { EventLog } from '#controller/events/event-log.ts';
 
 /** A request; by default an anonymous GET to the first controller. */
 export interface TestRequest {
@@ -48,11 +49,12 @@ export async function startTestApi(controllers = 1, log = silentLog) {
   const caDirectory = await CaDirectory.open({ ...ports, caDir: dir });
   const put = (key: string, record: unknown) => store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) });
+  const eventLog = new EventLog({ ...ports, path: `${dir}/events.db` });
   const apis: Api[] = [];
   while (apis.length < controllers) {
     const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });
     apis.push(
-      await createApi({ ...ports, authorities: caDirectory, audit, listen: '127.0.0.1:0', endpoints: () => ['http://127.0.0.1:1'] }),
+      await createApi({ ...ports, eventLog, authorities: caDirectory, audit, listen: '127.0.0.1:0', endpoints: () => ['http://127.0.0.1:1'] }),
     );
     for (const kind of ['ca', 'controller'] as const)
       await waitFor(kind, async () => (await store.list(prefixOf(clusterId, kind))).kvs.length > 0);
@@ -72,6 +74,7 @@ export async function startTestApi(controllers = 1, log = silentLog) {
     ...ports,
     authorities,
     apis,
+    eventLog,
     url,
     put,
     send,
@@ -93,6 +96,7 @@ export async function startTestApi(controllers = 1, log = silentLog) {
     },
     async close(): Promise<void> {
       for (const one of [...identities, ...apis]) await one.close();
+      await eventLog.close();
       caDirectory.close();
       // Their timers would keep the process alive.
       for (const { lease } of (await store.list('')).kvs) if (lease !== '0') await store.leaseRevoke(lease).catch(() => undefined);

@@ -51,7 +51,7 @@ const lasting: ReadonlySet<string> = new Set<ReasonCode>([
 ]);
 
 /** Returns the key of a problem's incident. Several reasons share one, because a crashing app has another reason at each step. */
-function incidentKeyOf({ reason, subject }: ClusterProblem): string {
+export function incidentKeyOf({ reason, subject }: ClusterProblem): string {
   if (subject.startsWith('service/') && !lasting.has(reason)) return recordOfSubject(subject);
   if (subject.startsWith('node/') && absences.has(reason)) return `${subject} lost`;
   // A node can write any number of invalid reports.

@@ -3,6 +3,7 @@ import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { type FloatingState, floatingStateOf } from '#plan/ingress/floating-address.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { silentNodes } from '#plan/nodes/silent.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
@@ -36,6 +37,7 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
   const { all, leader, revision } = facts;
   const [meta] = validRecordsOf(all, 'cluster');
   const [nodes, services, statuses] = [byId(all, 'node'), byId(all, 'service'), byId(all, 'service-status')];
+  for (const [name, service] of services) if (service && isInternalJob(service)) services.delete(name);
   const liveness = byId(all, 'liveness');
   const silent = silentNodes(all);
   const marked = validRecordsOf(all, 'instance').filter(({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running');

@@ -20,8 +20,7 @@ import { allows } from '#plan/placement/constraints.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { databasesOn, jobNameOf, serverOf, sqlNameOf, consumersOfDatabase } from '#plan/databases/records.ts';
-import { marker } from '#model/databases/marker.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { withoutCopies } from '#plan/volumes/copies.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import type { Obstacle } from '#plan/moves/group.ts';
@@ -234,7 +233,7 @@ export function restoreWarnings(tables: ClusterTables): string[] {
   const awaited = new Set(lostVolumes(tables).flatMap(({ sources }) => sources));
   const empty = [...tables.services.values()].flatMap(({ record }) => {
     // The jobs of `run` and `db upgrade` use the volumes of a service.
-    if (record.kind === 'job' && (isOneOff(record) || record.metadata?.[marker])) return [];
+    if (isInternalJob(record)) return [];
     const remote = networkDataOf(record.run);
     return [...new Set([...shareableVolumes(record.run), ...dataOf(record, tables), ...remote])]
       .filter((source) => !source.startsWith('/') && !awaited.has(source) && isUnsaved(tables, source))

@@ -1,0 +1,20 @@
+// Gathers what `findProblems` needs from a controller's copy of the cluster. Each version of a record is parsed once.
+import { clusterPrefix } from '#model/core/keys.ts';
+import type { ParsedEntry } from '#model/store/entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
+import type { KeyValue } from '#platform/ports.ts';
+import type { Mirror } from '#store/mirror.ts';
+
+const parsed = new WeakMap<KeyValue, ParsedEntry | undefined>();
+
+export function parseOnce(clusterId: string, kv: KeyValue): ParsedEntry | undefined {
+  if (!parsed.has(kv)) parsed.set(kv, parseEntry(clusterId, kv));
+  return parsed.get(kv);
+}
+
+export function factsOf(clusterId: string, copy: Pick<Mirror, 'entries'>, others: Pick<ProblemFacts, 'access' | 'leader' | 'nowMs'>): ProblemFacts {
+  const all = [...copy.entries(clusterPrefix(clusterId))].flatMap((kv) => parseOnce(clusterId, kv) ?? []);
+  // Unknown keys and waiting machines are notices, and a frozen controller reports that in its record.
+  return { ...others, all, strays: [], waiting: 0, previousMeta: undefined };
+}

@@ -1,0 +1,121 @@
+// Decides what a controller keeps of the last 30 days, what of it matters to users, and what it deletes first. Pure.
+// Guarantees: a node can't mark an event as a deployment, or as the loss of a node.
+import { isInternalJob } from '#plan/jobs/one-off.ts';
+import type { AuditRecord, Event, Service, Stack } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { explain, type Explained, type ReasonCode } from '#model/explain/reasons.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
+import { longestWriteMs } from '#plan/stacks/deployments.ts';
+
+export const keptMs = 30 * 86_400_000;
+
+/** Why an event matters to users. `gap`: events of that time may be missing. */
+export type Mark = 'deployment' | 'crash' | 'node_lost' | 'failure' | 'change' | 'gap';
+
+/** An event. Only those of a time range have `stack` and `mark`, and can be about a stack or a user. */
+export interface ListedEvent extends Omit<Event, 'kind'> {
+  kind: Event['kind'] | 'stack' | 'user';
+  stack?: string;
+  mark?: Mark;
+  /** The mark counts only for its service and stack: another event stands for it in the cluster's list. */
+  is_detail?: true;
+}
+
+/** A problem as it was first seen, or when it became critical. Without `ended_at`, it still holds. */
+export interface PastProblem extends Pick<ClusterProblem, 'subject' | 'stack' | 'severity' | 'reason' | 'message'> {
+  since: string;
+  ended_at?: string;
+}
+
+/** Selects what has happened or lasted between two times. */
+export interface PastQuery {
+  sinceMs: number;
+  untilMs: number;
+  /** Without `kind`: a service, an instance or a node. */
+  subject?: { kind?: ListedEvent['kind']; id: string } | undefined;
+  /** Selects only what belongs to these stacks. */
+  stacks?: readonly string[] | undefined;
+  notable?: boolean | undefined;
+  limit: number;
+}
+
+type Marks = Partial<Record<ReasonCode, Mark>>;
+
+const ofAgents: Marks = {
+  crashed: 'crash',
+  out_of_memory: 'crash',
+  process_killed: 'crash',
+  start_failed: 'crash',
+  restarting: 'crash',
+  agent_started: 'change',
+};
+
+const ofControllers: Marks = {
+  lost: 'node_lost',
+  node_lost: 'node_lost',
+  back: 'change',
+  rollout_failed: 'failure',
+  rollout_rolled_back: 'failure',
+  run_failed: 'failure',
+  data_backup_failed: 'failure',
+  data_verify_failed: 'failure',
+  move_failed: 'failure',
+  restore_failed: 'failure',
+  database_change_failed: 'failure',
+  database_changed: 'change',
+  data_lost: 'failure',
+};
+
+/** Adds its mark to an event of the store. `node`: the one that has reported it. */
+export function markEvent(event: Event, node: string | undefined): ListedEvent {
+  const marks = node === undefined ? ofControllers : ofAgents;
+  const mark = Object.hasOwn(marks, event.reason) ? marks[event.reason as ReasonCode] : undefined;
+  const isDetail = event.reason === 'node_lost';
+  return { ...event, ...(node !== undefined && { by: `agent/${node}` }), ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
+}
+
+function once(kind: ListedEvent['kind'], id: string, explained: Explained, at: string, mark: Mark): ListedEvent {
+  return { kind, id, ...explained, count: 1, first_at: at, last_at: at, mark };
+}
+
+/** Returns an event for each deployment in the record of a stack. */
+export function deploymentEvents({ deployments = [], stack }: Stack): ListedEvent[] {
+  return deployments.map(({ created_at: at, created_by: user, number, origin: { commit, to, type } }) => ({
+    ...once('stack', stack, explain('deployed', { number, user, origin: type, commit, to }), at, 'deployment'),
+    stack,
+  }));
+}
+
+/** Returns the event of an audited change of a user or a service; undefined for other acts. `service`, `stack`: as they are now. */
+export function eventOfAct(act: AuditRecord, service: Service | undefined, stack: Stack | undefined): ListedEvent | undefined {
+  const { action, actor: user, at, changes = [], result, subject } = act;
+  const [kind, id = ''] = subject.split('/');
+  const verb = /^(?:record|user)_(.+)/.exec(action)?.[1]?.replaceAll('_', ' ');
+  if (verb === undefined || result !== 'done') return undefined;
+  if (kind === 'user') return once(kind, id, explain('changed_by', { verb, user }), at, 'change');
+  // The record of a deleted job no longer says whether it was internal.
+  const isInternal = service ? isInternalJob(service) : changes.some(({ path }) => path === '$.kind');
+  if (kind !== 'service' || isInternal) return undefined;
+  const fields = verb === 'updated' ? changes.map(({ path }) => path.slice('$.'.length)) : [];
+  const isRollout = verb === 'created' || fields.some((field) => /^(run|restart)\b/.test(field));
+  const isOfDeployment = stack?.deployments?.some(({ created_at: start, created_by: author, services }) => {
+    const afterMs = (parseTimestamp(at) ?? 0) - (parseTimestamp(start) ?? 0);
+    return author === user && services?.includes(id) && afterMs >= 0 && afterMs < longestWriteMs;
+  });
+  const event = once(kind, id, explain('changed_by', { verb, user, fields }), at, isRollout ? 'deployment' : 'change');
+  return isOfDeployment ? { ...event, is_detail: true } : event;
+}
+
+/** The size of what one writer has reported about one stack, or about one service without a stack. */
+export interface Share {
+  writer: string;
+  owner: string;
+  bytes: number;
+}
+
+/** Returns the share that must give way: the largest one of the writer with the most. A node gains nothing by naming many stacks. */
+export function largestShare<S extends Share>(shares: readonly S[]): S | undefined {
+  const sum = (some: readonly Share[]): number => some.reduce((bytes, one) => bytes + one.bytes, 0);
+  const [ofWriter = []] = [...Map.groupBy(shares, ({ writer }) => writer).values()].sort((a, b) => sum(b) - sum(a));
+  return ofWriter.sort((a, b) => b.bytes - a.bytes)[0];
+}

@@ -123,7 +123,7 @@ export class EventCopier {
 
   #eventsOf(key: string): SourcedEvent[] {
     const [event, stack] = [this.#record('event', key), this.#record('stack', key)];
-    if (stack) return deploymentEvents(stack).map((one) => ({ key: `${key}/${one.details?.['number']}`, event: one }));
+    if (stack) return deploymentEvents(stack).map((one) => ({ key: `${key}/${one.first_at}`, event: one }));
     const node = parseKey(this.#options.clusterId, key)?.ids['node_id'];
     return event ? [{ key, node, event: this.#withStack(markEvent(event, node)) }] : [];
   }

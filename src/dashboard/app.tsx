@@ -3,8 +3,9 @@ import { useMutation } from '@tanstack/react-query';
 import { Component, type ReactNode, Suspense, useEffect, useRef } from 'react';
 import { Link, Route, Switch, useLocation } from 'wouter';
 import { statusOf } from './api/client.ts';
-import { useLiveUpdates } from './api/live.ts';
+import { noteChanges, useLiveUpdates } from './api/live.ts';
 import { logOut, useMay, usePerson } from './api/person.ts';
+import { useHasFailed } from './api/queries.ts';
 import { Login } from './pages/login.tsx';
 import { type PageRoute, routes } from './routes.ts';
 import { Empty, Failure, Loading, Notice, Page } from './ui/layout.tsx';
@@ -62,6 +63,7 @@ function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
             </Notice>
           </div>
         )}
+        {connection === 'live' && <Incomplete />}
         {logout.error && <Notice tone="bad" title={`Could not log out: ${logout.error.message}`} />}
         <Guard key={subject}>
           <Suspense fallback={<Loading />}>
@@ -81,6 +83,21 @@ function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
         </Guard>
       </main>
     </div>
+  );
+}
+
+/** Covers the parts of a page that have no place for an error of their own, and would look empty. */
+function Incomplete() {
+  return (
+    useHasFailed() && (
+      <div className="banner">
+        <Notice tone="warn" title="A part of this page could not be loaded">
+          <p>
+            What you see may be incomplete or outdated. <QuietButton onClick={() => noteChanges()}>Try again</QuietButton>
+          </p>
+        </Notice>
+      </div>
+    )
   );
 }
 

@@ -3,6 +3,7 @@ import { type ComponentType, lazy } from 'react';
 import type { OperationName } from './api/types.ts';
 import { Audit } from './pages/audit.tsx';
 import { Deploy } from './pages/deploy/index.tsx';
+import { EventsPage } from './pages/events.tsx';
 import { Jobs } from './pages/jobs.tsx';
 import { Nodes } from './pages/nodes.tsx';
 import { Overview } from './pages/overview.tsx';
@@ -33,6 +34,8 @@ export const routes: readonly PageRoute[] = [
   { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },
   { path: '/secrets/:first?/:second?', page: Secrets, label: 'Secrets', needs: 'listSecrets' },
   { path: '/people', page: People, label: 'People' },
+  { path: '/events', page: EventsPage, label: 'Events' },
+  { path: '/advice', page: lazy(async () => ({ default: (await import('./pages/advice.tsx')).Advice })) },
   { path: '/audit', page: Audit, label: 'Audit', needs: 'listAudit' },
   { path: '/settings/:tab?', page: Settings, label: 'Settings' },
 ];

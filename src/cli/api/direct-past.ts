@@ -12,7 +12,7 @@ export function pastOperations(context: Omit<DirectContext, 'ops'>, personOf: ()
     const own = await openIdentity(personOf());
     return withController(context, (url, root) => {
       const connection = new Connection({ urls: [url], ca_pem: root }, timeoutMs, own);
-      return call(new ApiClient(connection, { ...context, probed: Promise.resolve() }).ops).finally(() => connection.close());
+      return call(new ApiClient(connection, context).ops).finally(() => connection.close());
     }).finally(() => own.close());
   };
   return {

@@ -1,5 +1,6 @@
 // Reads through operations. Each query names the records that it depends on, and live.ts repeats it when one of them changes.
-import { keepPreviousData, QueryCache, QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
+import { keepPreviousData, notifyManager, type Query, QueryCache, QueryClient, useQuery, type UseQueryResult } from '@tanstack/react-query';
+import { useSyncExternalStore } from 'react';
 import { call, statusOf } from './client.ts';
 import type { InputOf, Kind, OperationName, RecordOf, ResultOf } from './types.ts';
 
@@ -15,6 +16,14 @@ export const queries: QueryClient = new QueryClient({
   // The browser may count as offline while it reaches the cluster. The interval is for answers that depend on the time.
   defaultOptions: { queries: { retry: false, networkMode: 'always', refetchInterval: 30_000 }, mutations: { networkMode: 'always' } },
 });
+
+const subscribe = (notify: () => void) => queries.getQueryCache().subscribe(notifyManager.batchCalls(notify));
+
+/** Returns whether a query of the page has failed for another reason than its input or the user's roles. */
+export function useHasFailed(): boolean {
+  const hasFailed = ({ state: { error } }: Query): boolean => error !== null && ![400, 401, 403, 404, 409, 413, 422].includes(statusOf(error) ?? 0);
+  return useSyncExternalStore(subscribe, () => queries.getQueryCache().findAll({ type: 'active' }).some(hasFailed));
+}
 
 interface Reading {
   /** Default: every record. */

@@ -8,10 +8,11 @@ import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
 import { ctl, Paragraph, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
 import { AddNode, WaitingMachines } from './add-node.tsx';
+import { History } from './events.tsx';
 import { Peers } from './peers.tsx';
 import { RebalanceProgress, StartRebalance } from './rebalance.tsx';
 import { RebootNode, SystemState } from './reboot.tsx';
-import { Events, InstanceStatus, NodeStatus } from './subjects.tsx';
+import { InstanceStatus, NodeStatus } from './subjects.tsx';
 
 type NodeRecord = RecordOf<'node'>;
 type Usage = ResultOf<'listUsage'>[number];
@@ -120,7 +121,6 @@ function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { n
 function NodeDetails({ node }: { node: NodeRecord }) {
   const { node_id: id, conditions = [], labels = {} } = node;
   const usage = useOperation('listUsage', { subject: 'nodes', node: id }, measured);
-  const events = useOperation('listEvents', { subject: `node/${id}` }, { watch: ['event'] });
   return (
     <>
       {conditions.map(({ type, reason, message, since }) => (
@@ -157,9 +157,7 @@ function NodeDetails({ node }: { node: NodeRecord }) {
         <Loaded query={usage}>{([own]) => (own ? <Gauges usage={own} /> : <Empty title="Its agent reports no usage now" />)}</Loaded>
       </Section>
       <Instances node={id} />
-      <Section title="Events">
-        <Loaded query={events}>{(found) => <Events events={found.slice(-10)} />}</Loaded>
-      </Section>
+      <History subject={`node/${id}`} />
     </>
   );
 }

@@ -5,10 +5,10 @@ import { useMay } from '#dashboard/api/person.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { Command, count, QuietButton, Status } from '#dashboard/ui/text.tsx';
+import { count, QuietButton, Status } from '#dashboard/ui/text.tsx';
+import { Recent } from './events.tsx';
 import {
   byUrgency,
-  Events,
   NodeStatus,
   Problems,
   serviceKinds,
@@ -23,7 +23,6 @@ export function Overview() {
   const problems = useOperation('listProblems', {});
   const services = useOperation('listServices', {}, { watch: serviceKinds });
   const all = withProblems(services.data, problems.data);
-  const events = useOperation('listEvents', {}, { watch: ['event'] });
   const [cluster] = useRecords('cluster').data ?? [];
   const mayDeploy = useMay('deployStack');
   const deploy = (
@@ -40,7 +39,7 @@ export function Overview() {
               <Problems problems={found} />
             ) : (
               <p className="card padded">
-                <Status tone="good">Nothing needs your attention</Status>
+                {problems.isError ? <Status tone="warn">Unknown</Status> : <Status tone="good">Nothing needs your attention</Status>}
               </p>
             )
           }
@@ -54,8 +53,7 @@ export function Overview() {
               <ServiceTable services={all} first={10} />
             ) : (
               <Empty title="No services yet">
-                <p>Deploy a compose file here, or from a terminal.</p>
-                <Command text="photoncloud-ctl stack deploy shop -f compose.yaml" />
+                {mayDeploy && <Link href="/deploy">Deploy a compose file, a repository, or an app of a catalogue</Link>}
               </Empty>
             )
           }
@@ -63,11 +61,7 @@ export function Overview() {
       </Section>
       <div className="columns">
         <Nodes />
-        <Section title="Recent changes">
-          <div className="brief">
-            <Loaded query={events}>{(found) => <Events events={found.filter(({ kind }) => kind !== 'instance').slice(-6)} />}</Loaded>
-          </div>
-        </Section>
+        <Recent title="Recent changes" />
       </div>
     </Page>
   );

@@ -4,7 +4,7 @@ import type { RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { Command, ctl } from '#dashboard/ui/text.tsx';
+import { ctl, Paragraph } from '#dashboard/ui/text.tsx';
 
 export function Peers() {
   const { data: peers = [] } = useRecords('peer');
@@ -24,7 +24,7 @@ export function Peers() {
           { title: 'Actions', cell: (peer) => peer.type === 'device' && <DeleteDevice peer={peer} /> },
         ]}
       />
-      <Command text={ctl('peer', 'add', 'laptop')} />
+      <Paragraph className="muted" text="To add a device, run this on it: photoncloud-ctl peer add NAME" />
     </Section>
   );
 }

@@ -36,7 +36,6 @@ function SecretList() {
         textOf={(one) => [titleOf(one), ...one.services].join(' ')}
         empty={
           <Empty title="No secrets yet">
-            <Command text={commandOf('create', { name: 'db-password' }, '--generate')} />
           </Empty>
         }
         columns={[

@@ -1,9 +1,8 @@
-// How several pages show services, problems and events.
+// How several pages show services, nodes and problems.
 import { Fragment, useState } from 'react';
 import { Link } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
-import { Empty } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { Paragraph, QuietButton, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 
@@ -43,10 +42,10 @@ export function ServiceStatus({ service }: { service: ServiceSummary }) {
 
 const nodeTones = { active: 'good', failed: 'bad', draining: 'busy', pending: 'idle', provisioning: 'busy' } as const;
 
-/** Returns whether the agent of a node does not report, so that its records may be outdated. */
+/** Returns whether the records of a node may be outdated: its agent does not report, or that is unknown. */
 export function useIsSilent(node: string): boolean {
-  const { data = [] } = useOperation('listProblems', {});
-  return data.some(({ reason, subject }) => subject === `node/${node}` && ['node_doubt', 'node_lost', 'node_failed'].includes(reason));
+  const { data = [], isError } = useOperation('listProblems', {});
+  return isError || data.some(({ reason, subject }) => subject === `node/${node}` && ['node_doubt', 'node_lost', 'node_failed'].includes(reason));
 }
 
 export function NodeStatus({ node: { intent, node_id: id, state = 'pending' } }: { node: RecordOf<'node'> }) {
@@ -103,11 +102,11 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
 
 /** `service/web slot 1`, with a link if it has a page. */
 export function Subject({ subject }: { subject: string }) {
-  const [, kind, name = '', rest] = /^(service|instance|job-run|node)\/([\w.-]+)(.*)$/.exec(subject) ?? [];
+  const [, kind, name = '', rest] = /^(service|instance|job-run|node|stack)\/(\w[\w.-]*)(.*)$/.exec(subject) ?? [];
   if (kind === undefined || (kind === 'instance' && !rest?.startsWith('/'))) return <strong>{subject}</strong>;
   return (
     <span>
-      <Link href={`/${kind === 'node' ? 'nodes' : 'services'}/${name}`}>
+      <Link href={`/${kind === 'node' || kind === 'stack' ? kind : 'service'}s/${name}`}>
         <strong>{kind === 'node' ? `Node ${name}` : name}</strong>
       </Link>
       <span className="muted">{rest}</span>
@@ -139,35 +138,5 @@ export function Problems({ problems }: { problems: ResultOf<'listProblems'> }) {
         </li>
       )}
     </ul>
-  );
-}
-
-/** `events`: newest last. */
-export function Events({ events }: { events: ResultOf<'listEvents'> }) {
-  if (events.length === 0) return <Empty title="No recent events" />;
-  return (
-    <ol className="card list">
-      {events.toReversed().map(({ kind, id, service, reason, message, count, first_at: first, last_at: last }) => (
-        <li key={`${kind} ${id} ${reason} ${first} ${message}`} className="event">
-          <p>
-            {service === undefined ? (
-              <Subject subject={`${kind}/${id}`} />
-            ) : (
-              <Link href={`/services/${service}`}>
-                <strong>{id}</strong>
-              </Link>
-            )}{' '}
-            <span className="muted">
-              {kind === 'service' && `${wordsOf(reason)}: `}
-              {message}
-              {count > 1 && ` (${count} times)`}
-            </span>
-          </p>
-          <small className="muted">
-            <Time at={last} />
-          </small>
-        </li>
-      ))}
-    </ol>
   );
 }

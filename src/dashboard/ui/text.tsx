@@ -1,5 +1,7 @@
 // Small pieces of text: states, times, commands and output. All of them show their content as text, never as markup.
-import { type ReactNode, useState, useSyncExternalStore } from 'react';
+import { type MouseEvent, type ReactNode, useState, useSyncExternalStore } from 'react';
+import { Link } from 'wouter';
+import { findAdvice, splitCode } from './advice.ts';
 
 /** The only use of colour. */
 export type Tone = 'good' | 'busy' | 'warn' | 'bad' | 'idle';
@@ -78,20 +80,34 @@ export function Command({ text }: { text: string }) {
   );
 }
 
-/** A message of the API as a sentence, with its commands and the words in backticks as code. */
+/** A message of the API as a sentence. Its commands become links; the words in backticks are code. */
 export function Sentence({ text }: { text: string }) {
-  const parts = text.split(/`([^`]+)`|(photoncloud-ctl [^;,`\n]*?)(?=[;,\n]|\.? *$|\. | (?:or|and|if|shows|lists|on the) )/);
-  return (
-    <>
-      {parts.map((part, at) =>
-        at % 3 === 0
-          ? at === 0
-            ? part.replace(/^[a-z](?=[a-z]*,? )/, (first) => first.toUpperCase())
-            : part
-          : part && <code key={at}>{part}</code>,
-      )}
-    </>
-  );
+  const parts = splitCode(text);
+  const shown = parts.map((part, at) => (at % 2 === 0 && findAdvice(parts[at + 1] ?? '') ? part.replace(/\b[Rr]un:? $/, '') : part));
+  const capital = (words: string): string => words.replace(/^[a-z](?=[a-z]*,? )/, (first) => first.toUpperCase());
+  return shown.map((part, at) => {
+    if (at % 2 === 0) return at === 0 ? capital(part) : part;
+    const advice = findAdvice(part);
+    if (advice)
+      return (
+        <Link key={at} href={advice.href} className="advice" onClick={keepDialog}>
+          {/(^|\. )$/.test(shown[at - 1] ?? '') ? capital(advice.label) : advice.label}
+        </Link>
+      );
+    return (
+      <span key={at}>
+        <code>{part}</code>
+        {part.startsWith('photoncloud-ctl ') && ' (in a terminal)'}
+      </span>
+    );
+  });
+}
+
+/** Opens a link of a dialog in a new tab, so that the dialog keeps its input. */
+function keepDialog(event: MouseEvent<HTMLAnchorElement>): void {
+  if (!event.currentTarget.closest('dialog')) return;
+  event.preventDefault();
+  open(event.currentTarget.href, '_blank', 'noopener');
 }
 
 /** A `Sentence` as a paragraph of its own. */

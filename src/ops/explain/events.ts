@@ -129,7 +129,7 @@ export async function listEvents(context: OpContext, selection: EventSelection):
   if (needsController(selection)) return logOf(context).events({ ...queryOf(context, selection), notable });
   const found = await readEvents(context, subject === undefined ? undefined : parseSubject(context.clusterId, subject));
   if (found.length === 0) await checkExists(context);
-  return found.map(({ entry }) => entry.record);
+  return found.map(eventDocument);
 }
 
 /**

@@ -15,6 +15,8 @@ export type Mark = 'deployment' | 'crash' | 'node_lost' | 'failure' | 'change' |
 /** An event. Only those of a time range have `stack` and `mark`, and can be about a stack or a user. */
 export interface ListedEvent extends Omit<Event, 'kind'> {
   kind: Event['kind'] | 'stack' | 'user';
+  /** Only of an event from the store. */
+  mod_revision?: number;
   stack?: string;
   mark?: Mark;
   /** The mark counts only for its service and stack: another event stands for it in the cluster's list. */

@@ -2,7 +2,8 @@
 import { type ComponentType, lazy, Suspense } from 'react';
 import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
-import { Events, serviceOf, ServiceStatus, withProblems } from '#dashboard/pages/subjects.tsx';
+import { History } from '#dashboard/pages/events.tsx';
+import { serviceOf, ServiceStatus, withProblems } from '#dashboard/pages/subjects.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
 import { Logs } from './logs.tsx';
@@ -64,6 +65,5 @@ export function Service() {
 }
 
 function ServiceEvents({ service: { name } }: OfService) {
-  const events = useOperation('listEvents', { subject: `service/${name}` }, { watch: ['event'] });
-  return <Loaded query={events}>{(found) => <Events events={found.slice(-200)} />}</Loaded>;
+  return <History subject={`service/${name}`} />;
 }

@@ -3,6 +3,7 @@ import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
+import { Recent } from '#dashboard/pages/events.tsx';
 import { InstanceStatus, instanceTones, useIsSilent } from '#dashboard/pages/subjects.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
@@ -29,6 +30,7 @@ export function Summary({ service }: OfService) {
   return (
     <>
       {rollsOut(service) && <Rollout service={service} instances={instances.data ?? []} nameOf={nameOf} />}
+      <Recent title="Recent crashes" subject={`service/${service.name}`} only="crash" />
       <Section title="Instances">
         <LoadedTable
           label="instances"

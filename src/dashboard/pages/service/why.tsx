@@ -4,7 +4,7 @@ import { Link } from 'wouter';
 import { statusOf } from '#dashboard/api/client.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
-import { type Problem, severities } from '#dashboard/pages/subjects.tsx';
+import { type Problem, Problems, severities } from '#dashboard/pages/subjects.tsx';
 import { Output, Paragraph, Sentence, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { RollBack } from './actions.tsx';
 import { type OfService, recordsOf } from './service.ts';
@@ -23,7 +23,7 @@ function useFindings(name: string, problem: Problem | undefined) {
   const from = stays ? undefined : rollout?.from_revision;
   const revisions = useOperation('compareRevisions', { service: name }, { watch, enabled: enabled && from !== undefined }).data;
   const previous = revisions?.find((one) => one.revision === from && !one.failed && one.to_return.length > 0);
-  return { problem, why: statusOf(error) === 404 ? undefined : why, output, previous };
+  return { problem, error, why: statusOf(error) === 404 ? undefined : why, output, previous };
 }
 
 /** Nothing if nothing blocks it. One quiet line if that is no problem, as in a healthy rollout. */
@@ -34,7 +34,7 @@ export function Why(props: { name: string; service: OfService['service'] | undef
   const [held, setHeld] = useState<typeof live>();
   const { problem, why, output, previous } = held ?? live;
   const [first] = why?.blocked ?? [];
-  if (!why || !first) return null;
+  if (!why || !first) return problem && live.error ? <Problems problems={[problem]} /> : null;
   // The instances of a service often fail alike.
   const causes = [...Map.groupBy(why.blocked, ({ reason }) => reason)].map(([reason, alike]) => <Cause key={reason} alike={alike} />);
   if (!problem)

@@ -2,6 +2,7 @@
 import { type ComponentType, Suspense } from 'react';
 import { Link, useLocation, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { History } from '#dashboard/pages/events.tsx';
 import { byUrgency, Problems, serviceKinds, ServiceStatus, type ServiceSummary, withProblems } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
@@ -12,6 +13,7 @@ import { Summary } from './summary.tsx';
 const tabs: readonly { path: string; label: string; content: ComponentType<OfStack> }[] = [
   { path: '', label: 'Summary', content: Summary },
   // Further tabs
+  { path: '/events', label: 'Events', content: ({ stack }) => <History subject={`stack/${stack}`} /> },
 ];
 
 export function Stack() {

@@ -30,6 +30,8 @@ export const tour: Tour = async (ops, context) => {
     ['event'],
   );
   assert.equal((await ops.listEvents(context, { subject: 'web' }))[0]?.reason, 'created');
+  const eventLog = { events: () => [], problems: () => [] };
+  assert.deepEqual(await ops.listPastProblems({ ...context, eventLog }, { since: '12h' }), []);
 
   const stop = new AbortController();
   const watching = collect(ops.watchRecords({ ...context, signal: stop.signal }, { kind: 'service', ids: ['web'], withStatus: true }));

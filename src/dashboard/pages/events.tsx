@@ -1,0 +1,140 @@
+// What has happened in a time range: in the cluster, or to one subject.
+import { type ReactNode, useState } from 'react';
+import { Link, useSearchParams } from 'wouter';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { CheckField } from '#dashboard/ui/fields.tsx';
+import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
+import { Output, printable, QuietButton, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { TimeRangePicker, useTimeRange } from '#dashboard/ui/time-range.tsx';
+import { severities, Subject } from './subjects.tsx';
+
+type Listed = ResultOf<'listEvents'>[number];
+
+const tones = { deployment: 'good', crash: 'bad', node_lost: 'bad', failure: 'bad', change: 'idle', gap: 'warn' } as const;
+const limit = 1000;
+const live = { watch: ['event', 'stack'] } as const;
+
+export function EventsPage() {
+  return (
+    <Page title="Events" summary="Deployments, crashes and problems of the last 30 days">
+      <History />
+    </Page>
+  );
+}
+
+/** `subject`: such as `service/web`, `stack/shop` or `node/node-1`. */
+export function History({ subject }: { subject?: string }) {
+  const [range] = useTimeRange('24h');
+  const [search, setSearch] = useSearchParams();
+  const notable = !search.has('routine');
+  const problems = useOperation('listPastProblems', { ...range, subject, limit }, live);
+  const events = useOperation('listEvents', { ...range, subject, limit, notable }, live);
+  const others = [...search].filter(([name]) => name !== 'routine');
+  const routine = (
+    <CheckField label="Show routine events" checked={!notable} onChange={(on) => setSearch(on ? [...others, ['routine', '1']] : others)} />
+  );
+  return (
+    <>
+      <TimeRangePicker fallback="24h" />
+      <Section title="Past problems" note={problems.data?.length || undefined}>
+        <Loaded query={problems}>
+          {(found) => <List first={5} empty="No problems were recorded in this time" items={found} show={(one) => <PastProblem {...one} />} />}
+        </Loaded>
+      </Section>
+      <Section title="What happened" actions={routine}>
+        <Loaded query={events}>
+          {(found) => <List first={50} empty="No events in this time" items={found} show={(one) => <Event event={one} />} />}
+        </Loaded>
+      </Section>
+    </>
+  );
+}
+
+/** The latest notable events of a week, with one entry for each crash loop. With `only`, nothing if there is none. */
+export function Recent({ title, subject, only }: { title: string; subject?: string; only?: Listed['mark'] }) {
+  const events = useOperation('listEvents', { since: '7d', subject, limit: 300, notable: true }, live);
+  const wanted = events.data?.filter(({ mark }) => (only ? mark === only : mark !== 'gap')) ?? [];
+  const loops = Map.groupBy(wanted.toReversed(), (one) => (one.mark === 'crash' ? `${one.service} ${one.reason}` : one));
+  const latest = [...loops.values()].flatMap(([one]) => one ?? []).slice(0, only ? 3 : 6);
+  if (only && latest.length === 0) return null;
+  const all = subject === undefined ? '/events' : `/services/${subject.replace('service/', '')}/events`;
+  return (
+    <Section title={title} actions={<Link href={`${all}?since=7d`}>All events</Link>}>
+      <div className="brief">
+        <Loaded query={events}>
+          {() => <List first={6} empty="No changes in the last 7 days" items={latest.toReversed()} show={(one) => <Event event={one} isBrief />} />}
+        </Loaded>
+      </div>
+    </Section>
+  );
+}
+
+/** `items`: newest last. */
+function List<T>({ items, first, empty, show }: { items: readonly T[]; first: number; empty: string; show: (item: T) => ReactNode }) {
+  const [shown, setShown] = useState(first);
+  if (items.length === 0) return <Empty title={empty} />;
+  return (
+    <ol className="card list">
+      {items.slice(-shown).toReversed().map((item, at) => (
+        <li key={at} className="event">
+          {show(item)}
+        </li>
+      ))}
+      {items.length > shown && (
+        <li>
+          <QuietButton onClick={() => setShown(shown + 100)}>Show more ({items.length - shown})</QuietButton>
+        </li>
+      )}
+      {items.length === limit && <li className="muted">These are only the newest {limit}. For older ones, choose an earlier end.</li>}
+    </ol>
+  );
+}
+
+const clock = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', hour: 'numeric', minute: '2-digit', second: '2-digit' });
+
+function Period({ from, to }: { from: string; to: string | undefined }) {
+  const start = new Date(from);
+  return <time dateTime={from}>{to === undefined ? `since ${clock.format(start)}` : clock.formatRange(start, new Date(to))}</time>;
+}
+
+function PastProblem({ subject, severity, message, since, ended_at: end }: ResultOf<'listPastProblems'>[number]) {
+  return (
+    <>
+      <p>
+        <Status tone={severities[severity]}>{wordsOf(severity)}</Status> <Subject subject={subject} />{' '}
+        <span className="muted">{printable(message)}</span>
+      </p>
+      <small className="muted">
+        <Period from={since} to={end} />
+      </small>
+    </>
+  );
+}
+
+function Event({ event, isBrief }: { event: Listed; isBrief?: boolean }) {
+  const { count, details, first_at: first, id, kind, last_at: last, mark, message, reason, service } = event;
+  const output = typeof details?.['output'] === 'string' ? details['output'] : undefined;
+  const around = { since: new Date(Date.parse(last) - 600_000).toISOString(), until: new Date(Date.parse(last) + 1000).toISOString() };
+  const label = mark === 'failure' || !mark || (kind === 'node' && mark === 'change') ? reason : mark;
+  return (
+    <>
+      <div>
+        <p>
+          {mark ? <Status tone={tones[mark]}>{wordsOf(label)}</Status> : <span className="muted">{wordsOf(label)}</span>}{' '}
+          <Subject subject={service === undefined || kind === 'node' ? `${kind}/${id}` : `service/${service}`} />{' '}
+          <span className="muted">
+            {printable(output === undefined ? message : (message.split('; last output: ')[0] ?? ''))}
+            {count > 1 && ` (${count} times)`}
+            {!isBrief && service !== undefined && ` · ${id}`}
+          </span>
+        </p>
+        {output && !isBrief && <Output label={`Last output of ${id}`} text={output.replaceAll(' | ', '\n')} />}
+        {mark === 'crash' && service !== undefined && (
+          <Link href={`/services/${service}/logs?${new URLSearchParams({ instance: id, ...around })}`}>Logs before this crash</Link>
+        )}
+      </div>
+      <small className="muted">{isBrief ? <Time at={last} /> : <Period from={first} to={last} />}</small>
+    </>
+  );
+}

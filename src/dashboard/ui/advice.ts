@@ -1,0 +1,108 @@
+// Maps the commands in advice and errors to the dashboard: to a page, or to an action that pages/advice.tsx offers.
+// Guarantees: a text can come from a node or an app, so it only chooses a row and plain names. No link leaves the dashboard, and none
+// changes anything by itself.
+import type { InputOf, OperationName } from '#dashboard/api/types.ts';
+
+/** An operation that does what a command does. `note`: its effect, for the confirmation. */
+export interface Remedy {
+  operation: OperationName;
+  input: object;
+  note: string;
+}
+
+/** The words of a command, where `*` is an argument; the text of its link; and the address or action. `$1` is the first argument. */
+type Row = readonly [words: string, label: string, target: string | ((first: string, second: string, third: string) => Remedy)];
+
+function run<N extends OperationName>(operation: N, input: InputOf<N>, note: string): Remedy {
+  return { operation, input, note };
+}
+
+/** The address of the page that runs the command itself. */
+const here = '/advice';
+
+/** The first row that matches the start of a command decides. */
+// biome-ignore format: a table
+const rows: readonly Row[] = [
+  ['why node/*', 'check the node $1', '/nodes/$1'],
+  ['why (?:service/)?(?![\\w-]+/)*', 'check $1', '/services/$1'],
+  ['logs (?:instance/)?(?![\\w-]+/)*-(\\d+-[0-9a-f]{6})', 'open the logs', '/services/$1/logs?instance=$1-$2'],
+  ['logs (?:service/)?(?![\\w-]+/)* --previous', 'open the logs', '/services/$1/logs?previous=1'],
+  ['logs (?:service/)?(?![\\w-]+/)*', 'open the logs', '/services/$1/logs'],
+  ['(?:status|problems|stack list)', 'open the overview', '/'],
+  ['events', 'open the events', '/events'],
+  ['rollout (?:undo|history) *', 'open the revisions of $1', '/services/$1/revisions'],
+  ['(?:rollout \\w+|domain \\w+|delete service) *', 'open $1', '/services/$1'],
+  ['env \\w+ *', 'open the settings of $1', '/services/$1/settings'],
+  ['job (?:logs|stop) *', 'open the run', '/jobs/$1'],
+  ['job run *', 'open the job $1', '/jobs/$1'],
+  ['stack (?:history|diff|rollback) *', 'open the deployments of $1', '/stacks/$1/deployments'],
+  ['stack (?:set-env|unset-env|env) *', 'open the variables of $1', '/stacks/$1/variables'],
+  ['stack edit *', 'edit the files of $1', '/stacks/$1/edit'],
+  ['stack deploy * --from', 'connect the repository', '/deploy?from=repository&stack=$1'],
+  ['stack deploy', 'deploy a stack', '/deploy'],
+  ['(?:stack (?:status|resume|approve|webhook|delete)|app update) *', 'open the stack $1', '/stacks/$1'],
+  ['apply', 'apply a file', '/deploy?from=file'],
+  ['(?:catalog|app search)', 'open the catalogues', '/deploy?from=catalog'],
+  ['db restore *', 'restore the database', '/databases/$1'],
+  ['db (?:list|create|allow)', 'open the databases', '/databases'],
+  ['backup target', 'open the backup targets', '/settings/backups'],
+  ['registry', 'open the registry logins', '/settings/registries'],
+  ['alert', 'open the alert channels', '/settings/alerts'],
+  ['secret (?:set|create|list|delete)', 'open the secrets', '/secrets'],
+  ['node (?:uncordon|drain|reboot) *', 'open the node $1', '/nodes/$1'],
+  ['(?:node (?:list|add|approve|reject|token|reboot(?! --cancel))|get nodes|peer (?:list|delete)|rebalance(?! --cancel))', 'open the nodes', '/nodes'],
+  ['audit', 'open the audit log', '/audit'],
+  ['(?:user|token)', 'open the users', '/users'],
+  ['auth whoami', 'open your account', '/account'],
+  ['edit (cluster)', 'edit the record of the cluster', here],
+  ['edit * *(?: --force)?', 'edit the $1 $2', here],
+  ['grant add *', 'review the host access of $1', (service) => run('addGrant', { services: [service] }, 'the next step shows the access that it asks for')],
+  ['backup include *', 'include $1 in backups', (name) => run('includeInBackups', { name, isIncluded: true }, 'backups include it from now on')],
+  ['backup exclude *', 'exclude $1 from backups', (name) => run('includeInBackups', { name, isIncluded: false }, 'it gets no more backups')],
+  ['db cancel *', 'cancel the change of $1', (server) => run('cancelDatabaseChange', { server }, 'the change ends, or its failure is acknowledged')],
+  ['volume move * --cancel', 'cancel the move of $1', (name) => run('cancelMove', { name }, 'the data stays where it was')],
+  ['volume release *', 'start $1 without its data', (slot) => run('releaseVolumes', { slots: [slot] }, 'its next instance may start on any node, with empty volumes')],
+  ['volume start-empty *', 'start $1 empty', (slots) => run('startEmpty', { slots }, 'the app starts without its missing data')],
+  ['volume bind * *', 'bind $1 to $2', (slot, node) => run('bindVolume', { slot, node }, 'it starts only on this node, with the data there')],
+  ['volume choose * --node *', 'continue with the copy on $2', (name, node) => run('chooseVolume', { name, node }, 'the app loses what it has written to the current copy since')],
+  ['volume copy * * --node *', 'copy $1 to $2', (name, as, node) => run('copyVolume', { name, as, node }, 'a new volume gets the files of this copy')],
+  ['(?:backup (?:list|run|verify|restore)|volume (?:list|show|moves?|delete))(?!.*(?:--machine-is-off|--to-revision))', 'open the volumes', '/volumes'],
+  ['node delete * --force', 'delete the node $1', (node) => run('deleteNode', { node, force: true }, 'it leaves the cluster, even with instances or data')],
+  ['node delete *', 'delete the node $1', (node) => run('deleteNode', { node }, 'it leaves the cluster')],
+  ['node resume *', 'resume the node $1', (node) => run('resumeNode', { node }, 'it may write to the store again')],
+  ['node reboot --cancel', 'cancel the reboot', () => run('cancelReboot', {}, 'no further node reboots')],
+  ['rebalance --cancel', 'cancel the rebalance', () => run('cancelRebalance', {}, 'instances that have moved stay on their new nodes')],
+  ['cert renew *', 'renew the certificates of $1', (holder) => run('renewCertificates', { holder }, 'it gets new certificates')],
+  ['stack hand-back *', 'hand $1 back to Docker Compose', (stack) => run('handBackStack', { stack }, 'the stack is deleted, and its old containers start')],
+  ['delete instance *', 'delete the instance $1', (id) => run('deleteRecords', { kind: 'instance', ids: [id] }, 'its record is deleted')],
+  ['delete takeover * --force', 'acknowledge the takeover of $1', (id) => run('deleteRecords', { kind: 'takeover', ids: [id], force: true }, 'its record is deleted')],
+];
+
+const patterns = rows.map((row) => ({ row, pattern: new RegExp(`^photoncloud-ctl ${row[0].replaceAll(/(?<!\.)\*/g, '([\\w/][\\w./-]*)')}(?= |$)`) }));
+
+/** Checks whether an argument is a placeholder for the user's own value, such as `NODE` or `SERVICE/SLOT`. */
+export function isPlaceholder(argument: string): boolean {
+  return /^[A-Z][A-Z_/]*$/.test(argument);
+}
+
+/** Returns what the dashboard has for a command; undefined if it needs a terminal. `command` of the result: the part that counts. */
+export function findAdvice(text: string): { command: string; names: string[]; label: string; href: string; remedy?: Remedy } | undefined {
+  for (const { pattern, row } of patterns) {
+    const [command, ...names] = pattern.exec(text) ?? [];
+    if (command === undefined || names.some((name) => name.includes('..'))) continue;
+    const [, label, target] = row;
+    const fill = (template: string): string => template.replaceAll(/\$(\d)/g, (_, at: string) => names[Number(at) - 1] ?? '');
+    const found = { command, names, label: fill(label), href: `${here}?${new URLSearchParams({ command })}` };
+    if (typeof target !== 'string') return { ...found, remedy: target(...(names as [string, string, string])) };
+    if (target === here) return found;
+    // The overview lists the services and stacks.
+    return { ...found, href: names.some(isPlaceholder) ? (/^\/(nodes|jobs|databases|deploy)/.exec(target)?.[0] ?? '/') : fill(target) };
+  }
+  return undefined;
+}
+
+/** Splits a message into prose and code, alternately. Code is a command, or words in backticks. */
+export function splitCode(text: string): string[] {
+  const parts = text.split(/`([^`]+)`|(photoncloud-ctl [^;,`\n]*?)(?=[;,\n]|\.? *$|\. | (?:or|and|if|shows|lists|says|names|again|for|on|as)(?![\w/-]))/);
+  return parts.filter((part: string | undefined) => part !== undefined);
+}

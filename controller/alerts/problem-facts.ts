@@ -13,7 +13,11 @@ export function parseOnce(clusterId: string, kv: KeyValue): ParsedEntry | undefi
   return parsed.get(kv);
 }
 
-export function factsOf(clusterId: string, copy: Pick<Mirror, 'entries'>, others: Pick<ProblemFacts, 'access' | 'leader' | 'nowMs'>): ProblemFacts {
+export function factsOf(
+  clusterId: string,
+  copy: Pick<Mirror, 'entries'>,
+  others: Pick<ProblemFacts, 'access' | 'leader' | 'nowMs'>,
+): ProblemFacts {
   const all = [...copy.entries(clusterPrefix(clusterId))].flatMap((kv) => parseOnce(clusterId, kv) ?? []);
   // Unknown keys and waiting machines are notices, and a frozen controller reports that in its record.
   return { ...others, all, strays: [], waiting: 0, previousMeta: undefined };

@@ -98,7 +98,11 @@ export class EventCopier {
       await this.#upkeep();
       await this.#copyEvents();
       if (acts && Object.keys(acts.positions).length > 0) await eventLog.add(acts.events, acts.positions);
-      const facts = factsOf(clusterId, mirror, { leader: mirror.get(leaderKey(clusterId))?.value, nowMs: clock.now(), access: this.#access });
+      const facts = factsOf(clusterId, mirror, {
+        leader: mirror.get(leaderKey(clusterId))?.value,
+        nowMs: clock.now(),
+        access: this.#access,
+      });
       await eventLog.setProblems(findProblems(facts).filter(({ severity }) => severity !== 'notice'));
     });
   }

@@ -62,9 +62,7 @@ export class Connection {
     const { credential } = login;
     this.headers = credential && 'token' in credential ? { authorization: `Bearer ${credential.token}` } : {};
     this.own =
-      credential && 'cert_file' in credential
-        ? { certPem: readText(credential.cert_file), keyPem: readText(credential.key_file) }
-        : own;
+      credential && 'cert_file' in credential ? { certPem: readText(credential.cert_file), keyPem: readText(credential.key_file) } : own;
     this.#silenceMs = Math.max(silenceMs, timeoutMs);
     this.learn(login);
     const create = this.#agent.createConnection.bind(this.#agent);

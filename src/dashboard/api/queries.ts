@@ -21,7 +21,8 @@ const subscribe = (notify: () => void) => queries.getQueryCache().subscribe(noti
 
 /** Returns whether a query of the page has failed for another reason than its input or the user's roles. */
 export function useHasFailed(): boolean {
-  const hasFailed = ({ state: { error } }: Query): boolean => error !== null && ![400, 401, 403, 404, 409, 413, 422].includes(statusOf(error) ?? 0);
+  const hasFailed = ({ state: { error } }: Query): boolean =>
+    error !== null && ![400, 401, 403, 404, 409, 413, 422].includes(statusOf(error) ?? 0);
   return useSyncExternalStore(subscribe, () => queries.getQueryCache().findAll({ type: 'active' }).some(hasFailed));
 }
 

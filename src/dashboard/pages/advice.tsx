@@ -33,7 +33,9 @@ export function Advice() {
           </div>
         </form>
       )}
-      {found && !missing && (found.remedy ? <Run key={found.command} {...found} remedy={found.remedy} /> : <Edit key={found.command} {...found} />)}
+      {found &&
+        !missing &&
+        (found.remedy ? <Run key={found.command} {...found} remedy={found.remedy} /> : <Edit key={found.command} {...found} />)}
     </Page>
   );
 }
@@ -92,7 +94,11 @@ function parse(text: string): { document?: unknown; problem?: string } {
   }
 }
 
-function Editor(props: { read: ResultOf<'readForEdit'>; target: { kind: string; id: string | undefined; force: boolean }; command: string }) {
+function Editor(props: {
+  read: ResultOf<'readForEdit'>;
+  target: { kind: string; id: string | undefined; force: boolean };
+  command: string;
+}) {
   // The controller merges the edit with later changes, so its base must stay.
   const [{ base, document, id, kind, text: unparsed }] = useState(props.read);
   const [text, setText] = useState(unparsed ?? JSON.stringify(document, undefined, 2));

@@ -39,7 +39,9 @@ export function History({ subject }: { subject?: string }) {
       <TimeRangePicker fallback="24h" />
       <Section title="Past problems" note={problems.data?.length || undefined}>
         <Loaded query={problems}>
-          {(found) => <List first={5} empty="No problems were recorded in this time" items={found} show={(one) => <PastProblem {...one} />} />}
+          {(found) => (
+            <List first={5} empty="No problems were recorded in this time" items={found} show={(one) => <PastProblem {...one} />} />
+          )}
         </Loaded>
       </Section>
       <Section title="What happened" actions={routine}>
@@ -63,7 +65,14 @@ export function Recent({ title, subject, only }: { title: string; subject?: stri
     <Section title={title} actions={<Link href={`${all}?since=7d`}>All events</Link>}>
       <div className="brief">
         <Loaded query={events}>
-          {() => <List first={6} empty="No changes in the last 7 days" items={latest.toReversed()} show={(one) => <Event event={one} isBrief />} />}
+          {() => (
+            <List
+              first={6}
+              empty="No changes in the last 7 days"
+              items={latest.toReversed()}
+              show={(one) => <Event event={one} isBrief />}
+            />
+          )}
         </Loaded>
       </div>
     </Section>
@@ -76,11 +85,14 @@ function List<T>({ items, first, empty, show }: { items: readonly T[]; first: nu
   if (items.length === 0) return <Empty title={empty} />;
   return (
     <ol className="card list">
-      {items.slice(-shown).toReversed().map((item, at) => (
-        <li key={at} className="event">
-          {show(item)}
-        </li>
-      ))}
+      {items
+        .slice(-shown)
+        .toReversed()
+        .map((item, at) => (
+          <li key={at} className="event">
+            {show(item)}
+          </li>
+        ))}
       {items.length > shown && (
         <li>
           <QuietButton onClick={() => setShown(shown + 100)}>Show more ({items.length - shown})</QuietButton>

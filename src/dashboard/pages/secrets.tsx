@@ -34,10 +34,7 @@ function SecretList() {
         query={secrets}
         keyOf={titleOf}
         textOf={(one) => [titleOf(one), ...one.services].join(' ')}
-        empty={
-          <Empty title="No secrets yet">
-          </Empty>
-        }
+        empty={<Empty title="No secrets yet" />}
         columns={[
           { title: 'Secret', cell: (one) => <Link href={`/secrets/${titleOf(one)}`}>{titleOf(one)}</Link> },
           { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },

@@ -45,7 +45,9 @@ const nodeTones = { active: 'good', failed: 'bad', draining: 'busy', pending: 'i
 /** Returns whether the records of a node may be outdated: its agent does not report, or that is unknown. */
 export function useIsSilent(node: string): boolean {
   const { data = [], isError } = useOperation('listProblems', {});
-  return isError || data.some(({ reason, subject }) => subject === `node/${node}` && ['node_doubt', 'node_lost', 'node_failed'].includes(reason));
+  return (
+    isError || data.some(({ reason, subject }) => subject === `node/${node}` && ['node_doubt', 'node_lost', 'node_failed'].includes(reason))
+  );
 }
 
 export function NodeStatus({ node: { intent, node_id: id, state = 'pending' } }: { node: RecordOf<'node'> }) {

@@ -78,7 +78,10 @@ const rows: readonly Row[] = [
   ['delete takeover * --force', 'acknowledge the takeover of $1', (id) => run('deleteRecords', { kind: 'takeover', ids: [id], force: true }, 'its record is deleted')],
 ];
 
-const patterns = rows.map((row) => ({ row, pattern: new RegExp(`^photoncloud-ctl ${row[0].replaceAll(/(?<!\.)\*/g, '([\\w/][\\w./-]*)')}(?= |$)`) }));
+const patterns = rows.map((row) => ({
+  row,
+  pattern: new RegExp(`^photoncloud-ctl ${row[0].replaceAll(/(?<!\.)\*/g, '([\\w/][\\w./-]*)')}(?= |$)`),
+}));
 
 /** Checks whether an argument is a placeholder for the user's own value, such as `NODE` or `SERVICE/SLOT`. */
 export function isPlaceholder(argument: string): boolean {
@@ -103,6 +106,8 @@ export function findAdvice(text: string): { command: string; names: string[]; la
 
 /** Splits a message into prose and code, alternately. Code is a command, or words in backticks. */
 export function splitCode(text: string): string[] {
-  const parts = text.split(/`([^`]+)`|(photoncloud-ctl [^;,`\n]*?)(?=[;,\n]|\.? *$|\. | (?:or|and|if|shows|lists|says|names|again|for|on|as)(?![\w/-]))/);
+  const parts = text.split(
+    /`([^`]+)`|(photoncloud-ctl [^;,`\n]*?)(?=[;,\n]|\.? *$|\. | (?:or|and|if|shows|lists|says|names|again|for|on|as)(?![\w/-]))/,
+  );
   return parts.filter((part: string | undefined) => part !== undefined);
 }

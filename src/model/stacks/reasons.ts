@@ -9,10 +9,13 @@ const origins = new Map([
 ]);
 
 export const stackReasons = {
-  deployed: fact({ number: 'number', user: 'text', origin: 'text', commit: 'text?', to: 'number?' }, ({ commit, number, origin, to, user }) => {
-    const source = origin === 'commit' ? `commit ${commit?.slice(0, 7)}` : (origins.get(origin) ?? origin);
-    return `deployment ${number} by ${user}, ${origin === 'rollback' ? `a rollback to ${to}` : `from ${source}`}`;
-  }),
+  deployed: fact(
+    { number: 'number', user: 'text', origin: 'text', commit: 'text?', to: 'number?' },
+    ({ commit, number, origin, to, user }) => {
+      const source = origin === 'commit' ? `commit ${commit?.slice(0, 7)}` : (origins.get(origin) ?? origin);
+      return `deployment ${number} by ${user}, ${origin === 'rollback' ? `a rollback to ${to}` : `from ${source}`}`;
+    },
+  ),
   held_for_takeover: row(
     { stack: 'text', node: 'text' },
     ({ node }) => `it does not run until the containers of Docker Compose on ${node} have stopped`,

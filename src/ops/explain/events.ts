@@ -110,7 +110,8 @@ function queryOf({ clock, clusterId, stacks }: OpContext, { limit = 1000, since,
   if (!Number.isInteger(limit) || limit < 1 || limit > 5000)
     throw new PhotonError('invalid_argument', `${limit} is not a valid limit`, { expected: 'a whole number from 1 to 5000' });
   const stack = stackIn(subject);
-  const about = stack === undefined ? (subject === undefined ? subject : parseSubject(clusterId, subject)) : { kind: 'stack' as const, id: stack };
+  const about =
+    stack === undefined ? (subject === undefined ? subject : parseSubject(clusterId, subject)) : { kind: 'stack' as const, id: stack };
   return { sinceMs, untilMs, limit, stacks, subject: about };
 }
 

@@ -73,7 +73,7 @@ export function markEvent(event: Event, node: string | undefined): ListedEvent {
   const marks = node === undefined ? ofControllers : ofAgents;
   const mark = Object.hasOwn(marks, event.reason) ? marks[event.reason as ReasonCode] : undefined;
   const isDetail = event.reason === 'node_lost';
-  return { ...event, ...(node !== undefined && { by: `agent/${node}` }), ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
+  return { ...event, ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
 }
 
 function once(kind: ListedEvent['kind'], id: string, explained: Explained, at: string, mark: Mark): ListedEvent {

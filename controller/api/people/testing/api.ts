@@ -54,7 +54,14 @@ export async function startTestApi(controllers = 1, log = silentLog) {
   while (apis.length < controllers) {
     const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });
     apis.push(
-      await createApi({ ...ports, eventLog, authorities: caDirectory, audit, listen: '127.0.0.1:0', endpoints: () => ['http://127.0.0.1:1'] }),
+      await createApi({
+        ...ports,
+        eventLog,
+        authorities: caDirectory,
+        audit,
+        listen: '127.0.0.1:0',
+        endpoints: () => ['http://127.0.0.1:1'],
+      }),
     );
     for (const kind of ['ca', 'controller'] as const)
       await waitFor(kind, async () => (await store.list(prefixOf(clusterId, kind))).kvs.length > 0);

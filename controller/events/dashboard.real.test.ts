@@ -1,0 +1,137 @@
+// Past events, advice and failed requests in Chromium, against the API on a store in memory.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import type { Page } from 'playwright-core';
+import { operationPath } from '#api/people-protocol.ts';
+import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import { keyOf, leaderKey } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { getRecord } from '#store/read.ts';
+import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { linkOf } from '#controller/api/people/testing/logins.ts';
+
+let api: TestApi;
+let browser: Browser;
+let page: Page;
+
+const night = timestamp(Date.now() - 8 * 3_600_000);
+const times = { count: 1, first_at: night, last_at: night };
+const ready = { observed_mod_revision: 1_000_000, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
+
+before(async () => {
+  [api, browser] = await Promise.all([startTestApi(), startBrowser()]);
+  await api.put(leaderKey('demo'), 'controller');
+  const service = { stack: 'shop', ports: { http: 80 }, protocol: 'http', run: { image: 'shop:1' } };
+  await api.put(keyOf('demo', 'service', 'shop-api'), { ...service, name: 'shop-api' });
+  await api.put(keyOf('demo', 'service-status', 'shop-api'), ready);
+  const internal = {
+    name: 'shop-create-db',
+    kind: 'job',
+    ports: {},
+    protocol: 'tcp',
+    metadata: { 'photoncloud.database': 'pg/shop/main' },
+  };
+  await api.put(keyOf('demo', 'service', internal.name), { ...service, ...internal });
+  const crash = explain('out_of_memory', { limit: 2 ** 27, output: 'loading <b>orders</b> | heap is full' });
+  const deployed = explain('deployed', { number: 4, user: 'anna', origin: 'variables' });
+  await api.eventLog.add([
+    { key: 'a', event: { kind: 'stack', id: 'shop', stack: 'shop', ...deployed, ...times, mark: 'deployment' } },
+    {
+      key: 'b',
+      event: { kind: 'instance', id: 'shop-api-0-1a2b3c', service: 'shop-api', stack: 'shop', ...crash, ...times, mark: 'crash' },
+    },
+    {
+      key: 'c',
+      event: { kind: 'node', id: 'n1', reason: 'caddy_unreachable_over', message: 'caddy_unreachable no longer holds', ...times },
+    },
+  ]);
+  await api.eventLog.setProblems([
+    {
+      subject: 'service/shop-api',
+      stack: 'shop',
+      severity: 'critical',
+      since: night,
+      advice: '',
+      ...explain('exited', { exit_code: 139 }),
+    },
+  ]);
+  await api.eventLog.setProblems([]);
+  page = await browser.open(`${api.url()}/login#${await linkOf(api, { certificate: await api.certificate('operator') })}`);
+});
+afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
+after(async () => {
+  await browser.close();
+  await api.close();
+});
+
+const region = (name: string) => page.getByRole('region', { name, exact: true });
+
+test('the overview leads from a crash of last night to its cause and logs, without routine events or internal jobs', async () => {
+  await region('Recent changes').getByText('deployment 4 by anna').waitFor();
+  await region('Services').getByRole('link', { name: 'shop-api' }).waitFor();
+  assert.doesNotMatch(await page.getByRole('main').innerText(), /no longer holds|shop-create-db/);
+  await region('Recent changes').getByRole('link', { name: 'shop-api' }).click();
+  await region('Recent crashes').getByRole('link', { name: 'All events' }).click();
+  await region('Past problems').getByText('exited with code 139 (SIGSEGV)').waitFor();
+  await page.getByRole('group', { name: 'Last output of shop-api-0-1a2b3c' }).getByText('loading <b>orders</b>').waitFor();
+  const logs = new URL((await page.getByRole('link', { name: 'Logs before this crash' }).getAttribute('href')) ?? '', api.url());
+  assert.equal(logs.searchParams.get('instance'), 'shop-api-0-1a2b3c');
+  await checkAccessible(page);
+  await page.getByLabel('Time range').selectOption('1h');
+  await page.getByText('No events in this time').waitFor();
+  await page.goto(`${api.url()}/events`);
+  await page.getByLabel('Show routine events').click();
+  await page.getByText('no longer holds').waitFor();
+});
+
+test('the API shows a viewer of another stack none of it', async () => {
+  for (const [stack, counts] of Object.entries({ shop: [2, 1], blog: [0, 0] })) {
+    const headers = await api.token([{ role: 'viewer', stack }]);
+    const answers = await Promise.all(['listEvents', 'listPastProblems'].map((name) => api.call(name, { since: '1d' }, { headers })));
+    assert.deepEqual(
+      answers.map(({ body }) => (body as unknown[]).length),
+      counts,
+    );
+  }
+});
+
+test('advice leads to an action or to the editor of a record, and nothing changes before the confirmation', async () => {
+  const conditions = [{ type: 'suspended', reason: 'suspended', message: 'it wrote too much', since: night }];
+  await api.put(keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', conditions });
+  await api.put(keyOf('demo', 'service', 'plain'), { name: 'plain', ports: { http: 80 }, protocol: 'smoke' });
+  await page.goto(api.url());
+  await region('Problems').getByRole('link', { name: 'resume the node n1' }).waitFor();
+  assert.doesNotMatch(await region('Problems').innerText(), /photoncloud-ctl/);
+  await checkAccessible(page);
+  await page.getByRole('link', { name: 'resume the node n1' }).click();
+  await page.getByRole('button', { name: 'Resume' }).click();
+  assert.equal((await getRecord(api, 'node', 'n1'))?.conditions?.length, 1);
+  await page.getByRole('dialog').getByRole('button', { name: 'Resume' }).click();
+  await page.getByRole('link', { name: 'See the problems that remain' }).click();
+  assert.equal((await getRecord(api, 'node', 'n1'))?.conditions?.length, 0);
+
+  await page.getByRole('link', { name: 'edit the service plain' }).click();
+  const record = page.getByLabel('Record', { exact: true });
+  await record.fill((await record.inputValue()).replace('smoke', 'http'));
+  await checkAccessible(page);
+  await page.getByRole('button', { name: 'Save' }).click();
+  await page.getByRole('dialog').getByRole('deletion').getByText('smoke').waitFor();
+  await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click();
+  await page.getByText('The cluster has accepted it').waitFor();
+  assert.equal((await getRecord(api, 'service', 'plain'))?.protocol, 'http');
+});
+
+test('a request that fails is not shown as no problems, even after an answer without any', async () => {
+  const path = `**${operationPath('listProblems')}`;
+  await page.route(path, (route) => route.fulfill({ json: [] }));
+  await page.goto(api.url());
+  await page.getByText('Nothing needs your attention').waitFor();
+  await page.route(path, (route) => route.abort());
+  await api.put(keyOf('demo', 'service-status', 'shop-api'), { ...ready, ready: 0 });
+  await page.getByText('A part of this page could not be loaded').waitFor();
+  assert.equal(await page.getByText('Nothing needs your attention').count(), 0);
+  await page.unroute(path);
+  await page.getByRole('button', { name: 'Try again' }).click();
+  await page.getByText('A part of this page could not be loaded').waitFor({ state: 'detached' });
+});

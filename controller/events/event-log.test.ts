@@ -1,0 +1,223 @@
+// The event log and its copier, with a real file, a store in memory and a simulated clock.
+import assert from 'node:assert/strict';
+import { statSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { test, type TestContext } from 'node:test';
+import { ownDirectory } from '#e2e/harness/owned.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { clusterPrefix, keyOf, leaderKey, reportedKeyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { EventSelection } from '#ops/explain/events.ts';
+import * as ops from '#ops/index.ts';
+import { commitAudited } from '#ops/store/audited-commit.ts';
+import { opContext, putAs } from '#ops/testing/context.ts';
+import type { ListedEvent } from '#plan/explain/past-events.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { openMirror } from '#store/mirror.ts';
+import { EventCopier } from './event-copier.ts';
+import { EventLog, eventsPerWrite } from './event-log.ts';
+
+const [minuteMs, hourMs] = [60_000, 3_600_000];
+
+async function bed(t: TestContext, mostBytes = 2 ** 24) {
+  const direct = opContext();
+  const { clock, store } = direct;
+  const dir = await ownDirectory('run', 'events');
+  const path = `${dir}/events.db`;
+  const now = (): string => timestamp(clock.now());
+  await putAs(direct, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: now() });
+  await putAs(direct, leaderKey('demo'), 'controller');
+  for (const stack of ['shop', 'blog'])
+    await putAs(direct, keyOf('demo', 'service', `${stack}-web`), {
+      name: `${stack}-web`,
+      stack,
+      ports: {},
+      protocol: 'tcp',
+      run: { image: 'a:1' },
+    });
+  const ports = { ...direct, log: silentLog };
+  const eventLog = new EventLog({ ...ports, path, mostBytes });
+  const context = { ...direct, eventLog };
+  let stop = (): Promise<void> => Promise.resolve();
+  t.after(async () => {
+    await stop();
+    await eventLog.close();
+    await rm(dir, { recursive: true });
+  });
+  /** Runs a controller's copier while `during` runs. Its file is closed afterwards, as at a reboot. */
+  const run = async (during: () => Promise<unknown> = () => Promise.resolve()): Promise<void> => {
+    const mirror = openMirror(store, [clusterPrefix('demo')], ports);
+    await mirror.ready;
+    const copier = new EventCopier({ ...ports, eventLog, mirror, inspect: () => Promise.resolve(undefined) });
+    stop = () => copier.close().then(() => mirror.close());
+    await during();
+    await clock.advance(1);
+    await stop();
+    await eventLog.close();
+  };
+  const list = (selection: EventSelection = {}, stacks?: string[]) =>
+    ops.listEvents({ ...context, ...(stacks && { stacks }) }, { since: '60d', ...selection });
+  const until = <T>(what: string, look: () => Promise<T>) => waitFor(what, () => clock.advance(10_000).then(look));
+  const report = (service: string, reason: string, fields: object = {}) => {
+    const event = {
+      kind: 'instance',
+      id: `${service}-0-aaaaaa`,
+      service,
+      reason,
+      message: reason,
+      count: 1,
+      first_at: now(),
+      last_at: now(),
+      by: 'agent/node-1',
+      ...fields,
+    };
+    return putAs(context, reportedKeyOf('demo', 'node-1', 'event', event.kind, event.id, reason), event);
+  };
+  return { clock, context, eventLog, list, now, path, report, run, until };
+}
+
+const brief = (events: readonly ListedEvent[]): string[] => events.map(({ id, mark = '-', reason }) => `${id} ${reason} ${mark}`);
+
+test('a crash outlasts its event in the store and restarts of the controller, and each repetition counts once', async (t) => {
+  const { clock, context, list, now, report, run } = await bed(t);
+  const first = now();
+  await run(() => report('shop-web', 'crashed'));
+  await run();
+  await clock.advance(minuteMs);
+  await report('shop-web', 'crashed', { count: 3, first_at: first });
+  await run();
+  await clock.advance(hourMs);
+  await run(() => report('shop-web', 'crashed', { count: 7, first_at: first }));
+  await context.store.transact(
+    [],
+    [{ type: 'delete', key: reportedKeyOf('demo', 'node-1', 'event', 'instance', 'shop-web-0-aaaaaa', 'crashed') }],
+  );
+  await run();
+  assert.deepEqual(await ops.listEvents(context, {}), []);
+  const times = async (selection?: EventSelection) =>
+    (await list(selection)).map((one) => `${one.first_at.slice(11, 16)}-${one.last_at.slice(11, 16)} ${one.count}`);
+  assert.deepEqual(await times(), ['00:00-00:01 3', '01:01-01:01 4']);
+  assert.deepEqual([await times({ since: '30m' }), await times({ until: '30m' })], [['01:01-01:01 4'], ['00:00-00:01 3']]);
+  for (const bad of [{ since: 'yesterday' }, { since: '1h', until: '2h' }, { limit: 5001 }])
+    await assert.rejects(list(bad), { code: 'invalid_argument' });
+});
+
+test('a viewer of a stack reads only its events, even of a deleted service, and a node marks only what agents report', async (t) => {
+  const { clock, context, list, report, run } = await bed(t);
+  await run(async () => {
+    await report('blog-web', 'crashed');
+    await report('shop-web', 'ready');
+    await report('', 'lost', { kind: 'node', id: 'node-2', service: undefined, last_at: '2099-01-01T00:00:00Z' });
+  });
+  await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'service', 'shop-web') }]);
+  await clock.advance(1000);
+  await run(() => report('shop-web', 'out_of_memory'));
+  const own = ['shop-web-0-aaaaaa ready -', 'shop-web-0-aaaaaa out_of_memory crash'];
+  assert.deepEqual(brief(await list({}, ['shop'])), own);
+  for (const subject of ['stack/shop', 'service/shop-web', 'shop-web', 'instance/shop-web-0-aaaaaa'])
+    assert.deepEqual(brief(await list({ subject })), own);
+  for (const subject of ['stack/blog', 'blog-web', 'node/node-2']) assert.deepEqual(await list({ subject }, ['shop']), []);
+  assert.deepEqual(await list({}, []), []);
+  const [forged] = await list({ subject: 'node/node-2' });
+  assert.deepEqual([forged?.mark, forged?.by, forged?.last_at.slice(0, 4)], [undefined, 'agent/node-1', '2026']);
+});
+
+test('notable events name the authors of deployments and of changes, and show a deployment once', async (t) => {
+  const { context, list, now, report, run, until } = await bed(t);
+  const origin = { type: 'commit', commit: 'a'.repeat(40) };
+  const deployments = [{ number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] }];
+  await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
+  await report('shop-web', 'caddy_unreachable_over');
+  await commitAudited(context, { writes: [{ key: 'other', value: '1', expect: 0 }] }, [
+    { action: 'record_updated', subject: 'service/shop-web', changed: { changes: [{ path: '$.run.image' }] } },
+    { action: 'record_updated', subject: 'service/blog-web', changed: { changes: [{ path: '$.replicas' }] } },
+    { action: 'record_created', subject: 'service/db-create', changed: { changes: [{ path: '$.kind', after: '"job"' }] } },
+    { action: 'secret_read', subject: 'secret/shop/key' },
+    { action: 'user_invited', subject: 'user/bob' },
+  ]);
+  await run(() => until('the audit to be copied', async () => (await list()).some(({ kind }) => kind === 'user')));
+  const notable = async (subject?: string) =>
+    (await list({ notable: true, subject })).map(({ id, mark, message }) => `${mark} ${id}: ${message}`);
+  assert.deepEqual(await notable(), [
+    'deployment shop: deployment 4 by anna@ops-1, from commit aaaaaaa',
+    'change blog-web: updated by anna@ops-1: replicas',
+    'change bob: invited by anna@ops-1',
+  ]);
+  assert.deepEqual(await notable('service/shop-web'), ['deployment shop-web: updated by anna@ops-1: run.image']);
+});
+
+test('a problem has a beginning and an end, also across a restart', async (t) => {
+  const { context, run, until } = await bed(t);
+  const key = keyOf('demo', 'service-status', 'shop-web');
+  const status = { observed_mod_revision: 1, desired: 1, ready: 0, updated: 0, conditions: [] };
+  await putAs(context, key, {
+    ...status,
+    blocked: [{ slot: 0, reason: 'no_node', message: 'no node fits', since: '2026-11-30T23:00:00Z' }],
+  });
+  const problems = (stacks = ['shop']) => ops.listPastProblems({ ...context, stacks }, { since: '1h' });
+  await run(() => until('the problem', async () => (await problems()).length > 0));
+  assert.equal((await problems())[0]?.ended_at, undefined);
+  await putAs(context, key, { ...status, ready: 1, blocked: [] });
+  await run(() => until('its end', async () => (await problems())[0]?.ended_at));
+  const [found, ...others] = await problems();
+  assert.deepEqual([found?.severity, found?.reason, found?.since.slice(0, 19), others], ['critical', 'no_node', '2026-11-30T23:00:00', []]);
+  assert.deepEqual(await problems(['blog']), []);
+});
+
+test('a problem that flaps is one entry with its worst state, and a later one is another', async (t) => {
+  const { clock, context, eventLog } = await bed(t);
+  const problem = (severity: ClusterProblem['severity'], reason: string) => [
+    { subject: 'service/web', severity, reason, message: reason, advice: '' },
+  ];
+  for (const found of [problem('warning', 'probe_failed'), problem('critical', 'exited'), [], problem('warning', 'starting'), []]) {
+    await eventLog.setProblems(found);
+    await clock.advance(minuteMs);
+  }
+  await clock.advance(hourMs);
+  await eventLog.setProblems(problem('warning', 'unhealthy'));
+  const found = await ops.listPastProblems(context, { subject: 'web' });
+  assert.deepEqual(
+    found.map((one) => `${one.reason} ${one.since.slice(11, 16)}-${one.ended_at?.slice(11, 16)}`),
+    ['exited 00:00-00:04', 'unhealthy 01:05-undefined'],
+  );
+});
+
+test('an absence that outlasts the events of the store is a gap for every reader, and entries end after 30 days', async (t) => {
+  const { clock, eventLog, list, report, run, until } = await bed(t);
+  await report('shop-web', 'crashed');
+  await run(() => until('the first round', () => Promise.resolve(eventLog.position('alive'))));
+  assert.deepEqual(brief(await list()), ['shop-web-0-aaaaaa crashed crash']);
+  await clock.advance(29 * 24 * hourMs);
+  await run(() => until('the gap', async () => (await list()).length > 1));
+  assert.deepEqual(brief(await list({ subject: 'blog-web', notable: true }, ['blog'])), ['demo history_gap gap']);
+  await eventLog.expire();
+  assert.equal((await list()).length, 2);
+  await clock.advance(25 * hourMs);
+  await eventLog.expire();
+  assert.deepEqual(brief(await list()), ['demo history_gap gap']);
+});
+
+test('a noisy stack and a node that names many stacks fill only their own shares of a file of a fixed size', async (t) => {
+  const mostBytes = 2 ** 21;
+  const { clock, eventLog, list, now, path } = await bed(t, mostBytes);
+  let made = 0;
+  const add = async (count: number, node: string, fields: (at: number) => Partial<ListedEvent>): Promise<void> => {
+    for (let left = count; left > 0; left -= eventsPerWrite) {
+      const base = { kind: 'instance', reason: 'ready', message: 'x'.repeat(200), count: 1, first_at: now(), last_at: now() } as const;
+      const batch = Array.from({ length: Math.min(left, eventsPerWrite) }, () => ({ ...base, id: `i${made}`, ...fields(made++) }));
+      await eventLog.add(batch.map((event) => ({ key: event.id, node, event })));
+      await clock.advance(1000);
+    }
+  };
+  await add(100, 'node-1', () => ({ stack: 'blog' }));
+  await add(1, 'node-1', () => ({ stack: 'shop', mark: 'crash' }));
+  await add(4000, 'node-1', () => ({ stack: 'shop' }));
+  await add(4000, 'node-2', (at) => ({ stack: `s${at % 100}` }));
+  const kept = await list({ limit: 5000 });
+  assert.ok(kept.length < 5000);
+  assert.deepEqual([kept.filter(({ stack }) => stack === 'blog').length, kept.filter(({ mark }) => mark).length], [100, 1]);
+  assert.ok(kept.some(({ id }) => id === `i${made - 1}`));
+  await eventLog.close();
+  assert.ok(statSync(path).size <= mostBytes);
+});

@@ -63,14 +63,12 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const registry = createRegistry();
   const metrics = createControllerMetrics(registry);
   // The audit key is read first, so that a wrong path stops the program before any part starts.
-  const stateFile = (name: string): string | undefined =>
-    settings.state_dir === undefined ? undefined : join(settings.state_dir, `${name}-${cluster.cluster_id}`);
   const chain = {
     store,
     clusterId: cluster.cluster_id,
     clock: systemClock,
     name: `controller ${hostname()}`,
-    key: await auditKey(stateFile('audit')?.concat('.key'), new StateFiles(diskFiles, log, () => systemClock.now())),
+    key: await auditKey(stateFile(settings, 'audit', 'key'), new StateFiles(diskFiles, log, () => systemClock.now())),
   };
   const audit = openAuditChain(chain);
   const chainWitness = startChainWitness(audit, chain);
@@ -78,10 +76,10 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const neededImages: ApiOptions['neededImages'] = (images) => running.controller?.neededImages(images);
   const imageSources: ApiOptions['imageSources'] = (image, receiver) =>
     running.controller?.knowsCluster() ? imageSourcesFor(running.controller.tables, image, receiver) : undefined;
-  const eventLog = openEventLog(stateFile('events')?.concat('.db'), log);
+  const eventLog = openEventLog(settings, log);
   const ofApi = { eventLog, store, log, audit, endpoints, inspector, neededImages, imageSources };
   const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
-  const identityFile = stateFile('controller')?.concat('.json');
+  const identityFile = stateFile(settings, 'controller', 'json');
   const network = networkOf(settings, { store, endpoints });
   const ports = { store, clock: systemClock, random: systemRandom, log, files: diskFiles, network, audit, users, vault: api?.vault };
   const controller = await createController(
@@ -128,7 +126,12 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   authorities?.close();
 }
 
-function openEventLog(path: string | undefined, log: Log): EventLog | undefined {
+function stateFile({ cluster, state_dir: dir }: ControllerSettings, name: string, extension: string): string | undefined {
+  return dir === undefined ? undefined : join(dir, `${name}-${cluster.cluster_id}.${extension}`);
+}
+
+function openEventLog(settings: ControllerSettings, log: Log): EventLog | undefined {
+  const path = stateFile(settings, 'events', 'db');
   return path === undefined ? undefined : new EventLog({ path, clock: systemClock, log });
 }
 

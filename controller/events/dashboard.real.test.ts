@@ -68,7 +68,7 @@ after(async () => {
 const region = (name: string) => page.getByRole('region', { name, exact: true });
 
 test('the overview leads from a crash of last night to its cause and logs, without routine events or internal jobs', async () => {
-  await region('Recent changes').getByText('deployment 4 by anna').waitFor();
+  await region('Recent changes').getByText('number 4 by anna').waitFor();
   await region('Services').getByRole('link', { name: 'shop-api' }).waitFor();
   assert.doesNotMatch(await page.getByRole('main').innerText(), /no longer holds|shop-create-db/);
   await region('Recent changes').getByRole('link', { name: 'shop-api' }).click();

@@ -34,7 +34,7 @@ export const routes: readonly PageRoute[] = [
   { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },
   { path: '/secrets/:first?/:second?', page: Secrets, label: 'Secrets', needs: 'listSecrets' },
   { path: '/people', page: People, label: 'People' },
-  { path: '/events', page: EventsPage, label: 'Events' },
+  { path: '/events', page: EventsPage },
   { path: '/advice', page: lazy(async () => ({ default: (await import('./pages/advice.tsx')).Advice })) },
   { path: '/audit', page: Audit, label: 'Audit', needs: 'listAudit' },
   { path: '/settings/:tab?', page: Settings, label: 'Settings' },

@@ -17,7 +17,7 @@ const live = { watch: ['event', 'stack'] } as const;
 
 export function EventsPage() {
   return (
-    <Page title="Events" summary="Deployments, crashes and problems of the last 30 days">
+    <Page title="Events" parents={[{ label: 'Overview', href: '/' }]} summary="Deployments, crashes and problems of the last 30 days">
       <History />
     </Page>
   );
@@ -127,7 +127,7 @@ function PastProblem({ subject, severity, message, since, ended_at: end }: Resul
 function Event({ event, isBrief }: { event: Listed; isBrief?: boolean }) {
   const { count, details, first_at: first, id, kind, last_at: last, mark, message, reason, service } = event;
   const output = typeof details?.['output'] === 'string' ? details['output'] : undefined;
-  const around = { since: new Date(Date.parse(last) - 600_000).toISOString(), until: new Date(Date.parse(last) + 1000).toISOString() };
+  const until = new Date(Date.parse(last) + 1000).toISOString();
   const label = mark === 'failure' || !mark || (kind === 'node' && mark === 'change') ? reason : mark;
   return (
     <>
@@ -143,7 +143,7 @@ function Event({ event, isBrief }: { event: Listed; isBrief?: boolean }) {
         </p>
         {output && !isBrief && <Output label={`Last output of ${id}`} text={output.replaceAll(' | ', '\n')} />}
         {mark === 'crash' && service !== undefined && (
-          <Link href={`/services/${service}/logs?${new URLSearchParams({ instance: id, ...around })}`}>Logs before this crash</Link>
+          <Link href={`/services/${service}/logs?${new URLSearchParams({ instance: id, until })}`}>Logs before this crash</Link>
         )}
       </div>
       <small className="muted">{isBrief ? <Time at={last} /> : <Period from={first} to={last} />}</small>

@@ -13,7 +13,7 @@ export const stackReasons = {
     { number: 'number', user: 'text', origin: 'text', commit: 'text?', to: 'number?' },
     ({ commit, number, origin, to, user }) => {
       const source = origin === 'commit' ? `commit ${commit?.slice(0, 7)}` : (origins.get(origin) ?? origin);
-      return `deployment ${number} by ${user}, ${origin === 'rollback' ? `a rollback to ${to}` : `from ${source}`}`;
+      return `number ${number} by ${user}, ${origin === 'rollback' ? `a rollback to ${to}` : `from ${source}`}`;
     },
   ),
   held_for_takeover: row(

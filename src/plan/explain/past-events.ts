@@ -19,7 +19,7 @@ export interface ListedEvent extends Omit<Event, 'kind'> {
   mod_revision?: number;
   stack?: string;
   mark?: Mark;
-  /** The mark counts only for its service and stack: another event stands for it in the cluster's list. */
+  /** The mark counts only for its service and stack: the cluster's list has another event for it. */
   is_detail?: true;
 }
 

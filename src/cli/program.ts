@@ -62,6 +62,7 @@ import { addRunCommand } from '#cli/jobs/run.ts';
 import { addNetworkCommands } from '#cli/network/network.ts';
 import { addPeerCommands } from '#cli/network/peer.ts';
 import { addRebalanceCommand } from '#cli/moves/rebalance.ts';
+import { addChangeCommands } from '#cli/stacks/change-service.ts';
 import { addScaleCommand } from '#cli/apps/scale.ts';
 import { addSecretCommands } from '#cli/secrets/secret.ts';
 import { addStackCommands } from '#cli/stacks/stack.ts';
@@ -166,6 +167,7 @@ async function openContext(flags: GlobalFlags, { env, terminal, operator, signal
       openAgents: async () => (await import('#api/cluster-agents.ts')).ClusterAgents.open(personOf(opened, clusterId, user)),
       openSecrets: async () => (await import('#api/cluster-secrets.ts')).ClusterSecrets.open(personOf(opened, clusterId, user)),
       askAboutKey: async (...asked) => (await import('#api/cluster-secrets.ts')).askAboutKey(personOf(opened, clusterId, user), ...asked),
+      resolveHost: async (host) => (await import('#platform/net/dns.ts')).resolveHost(host),
       audit: openOperatorChain(chain, auditKeyFile(env, clusterId), terminal.err),
       signal,
     };
@@ -323,6 +325,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addJobCommands(program);
   addCertCommands(program, host.env);
   addTlsCommands(program);
+  addChangeCommands(program, host.stdin);
   addInitCommand(program, host.env);
   addUpgradeCommand(program, host.env);
   addStatusCommand(program);

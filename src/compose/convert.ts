@@ -1,7 +1,7 @@
 // Converts compose files to records. Pure: all files are read through `files`.
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a key is refused.
 import { backupCommandsOf } from '#model/backups/backups.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { Service, Stack } from '#model/core/generated.ts';
 import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
 import { isCalled } from '#model/network/ports.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
@@ -27,6 +27,7 @@ import { withRestartPolicy } from './lifecycle.ts';
 import { serviceNamesOf, recordInStack, type ServiceName } from './names.ts';
 import { attachmentFieldsOf, namedNetworksOf } from './external-networks.ts';
 import { networkFieldsOf } from './networks.ts';
+import { withOverrides } from './overrides.ts';
 import { takesCalls, withPorts, withUdpPorts } from './ports.ts';
 import { withRoutesAtServices } from './routes.ts';
 import type { GivenSecret, Piece, Project, Scope } from './scope.ts';
@@ -44,6 +45,7 @@ export interface ComposeInput {
   variables: Variables;
   /** They have precedence over all others, and count as the last lines of the project's `.env`. */
   clusterVariables?: Readonly<Record<string, string>>;
+  overrides?: Stack['overrides'];
   profiles: readonly string[];
   files: Files;
   /** The places of relative paths, by absolute path. Without it, they stay paths of the machine. */
@@ -218,7 +220,8 @@ function reportTopLevel(model: Part, report: Report): void {
       }
 }
 
-function draftsOf(project: Project, { imageVolumes = new Map(), taken }: ComposeInput, backup: Service['backup'], report: Report): Draft[] {
+function draftsOf(project: Project, input: ComposeInput, backup: Service['backup'], report: Report): Draft[] {
+  const { imageVolumes = new Map(), overrides, taken } = input;
   const drafts = [...fieldsOf(fieldsOf(project.model).get('services'))].map(([service, part]) => {
     const scope: Scope = {
       service,
@@ -229,7 +232,7 @@ function draftsOf(project: Project, { imageVolumes = new Map(), taken }: Compose
     };
     const pieces = piecesOf(scope);
     const origins = new Map(pieces.flatMap(({ piece, ...from }) => fieldsIn(piece).map((field) => [field, from] as const)));
-    const record = join([networkFieldsOf(scope), ...pieces.map(({ piece }) => piece)]);
+    const record = withOverrides(join([networkFieldsOf(scope), ...pieces.map(({ piece }) => piece)]), scope, overrides);
     return { scope, origins, record: join([record, attachmentFieldsOf(record, scope)]) };
   });
   const finished = drafts.map((draft) => {

@@ -2,6 +2,7 @@
 // Guarantees: has only files that the compose files read or mount. Only `.env` differs from the files of the bundle, and keeps its lines.
 // Each path is relative, and has no `..`.
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
+import { isServiceVariable } from '#model/stacks/rules.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, packBundle, usualFiles } from './bundle.ts';
 import { parseEnvFile } from './file/env-file.ts';
 import { bytesOfFile } from './secrets.ts';
@@ -59,6 +60,9 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
         .filter((one) => one.isWritten && one.kind !== undefined && !lacking.includes(one))
         .map(({ name }) => `The export has ${name} as it was first sent, and lacks what containers have written since; ${volumes}`),
       ...unused.map(([path]) => `The export lacks ${relativePath(directory, normalizePath(path))}, which no compose file uses`),
+      ...Object.keys(variables)
+        .filter(isServiceVariable)
+        .map((name) => `The export lacks the variable ${name}; to print it: photoncloud-ctl stack env ${stack}`),
       ...builds.map(({ image }) => `The export lacks the build context of ${image}`),
       ...(root === directory
         ? []
@@ -75,7 +79,7 @@ function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isM
   const textOf = (from: string, name: string): string => files.read(files.resolve(from, name))?.text ?? '';
   const parse = (text: string, known: ReadonlyMap<string, string>) =>
     parseEnvFile(text, { variables: known, refuse: ignore, missing: ignore });
-  const given = new Map(Object.entries({ ...bundle.variables, ...variables }));
+  const given = new Map(Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => !isServiceVariable(name)));
   const own = textOf(directory, '.env');
   const texts = bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [own];
   const values = new Map([...texts.flatMap((text) => [...parse(text, given)]), ...given]);

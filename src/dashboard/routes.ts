@@ -28,7 +28,7 @@ export const routes: readonly PageRoute[] = [
   { path: '/', page: Overview, label: 'Overview' },
   { path: '/stacks/:stack/:tab?', page: Stack },
   { path: '/services/:name/:tab?', page: Service },
-  { path: '/deploy/:stack?', page: Deploy, label: 'Deploy', needs: 'deployStack' },
+  { path: '/deploy', page: Deploy, label: 'Deploy', needs: 'deployStack' },
   { path: '/volumes', page: Volumes, label: 'Volumes', needs: 'listVolumes' },
   { path: '/jobs/:job?/:run?', page: Jobs, label: 'Jobs' },
   { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },

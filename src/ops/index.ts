@@ -66,6 +66,7 @@ export {
   rolloutStatus,
   undoRollout,
 } from '#ops/apps/rollouts.ts';
+export { changeService } from '#ops/stacks/change-service.ts';
 export { scaleServices } from '#ops/apps/scale.ts';
 export { waitGone, waitServices } from '#ops/apps/wait/services.ts';
 
@@ -113,6 +114,7 @@ export { addDevice, deleteDevice } from '#ops/network/devices.ts';
 export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
+export { checkDomain } from '#ops/ingress/dns.ts';
 export { listHostCertificates, readInternalRoot } from '#ops/ingress/tls.ts';
 
 // The master key

@@ -9,12 +9,14 @@ import type { ImagesContext } from '#ops/images/push.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { CredentialsContext } from '#ops/access/credentials.ts';
+import type { DnsContext } from '#ops/ingress/dns.ts';
 import { readRecord } from '#ops/store/read.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { allowedStacksOf } from '#plan/databases/records.ts';
 import type { Credentials } from '#store/access/credentials.ts';
+import { resolveHost } from '#platform/net/dns.ts';
 import { Turns } from '#platform/time/time-slices.ts';
 import { readKeyRequest, readSecretsRequest } from '#controller/api/http/request-body.ts';
 import type { SecretsApi } from '#controller/secrets/secrets-api.ts';
@@ -36,7 +38,7 @@ export interface ContextParts extends AgentAccess, Pick<OpContext, 'eventLog' | 
 export const { giveWay } = new Turns();
 
 /** Fits every operation. */
-export type PersonContext = StackContext & ImagesContext & KeysContext & CredentialsContext & AgentsContext<WebSocket>;
+export type PersonContext = StackContext & ImagesContext & KeysContext & CredentialsContext & AgentsContext<WebSocket> & DnsContext;
 
 export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
   const { holder, origin, person, signal } = caller;
@@ -66,6 +68,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
       const role = { role: 'deployer', ...(server?.stack !== undefined && { stack: server.stack }) } as const;
       return contextFor(parts, { ...caller, person: { ...person, roles: [...person.roles, role] } });
     },
+    resolveHost,
     askAboutKey: (request) => keys.answer(person, readKeyRequest(request)),
     logins: { credentials: parts.credentials, holder, urls: async () => [origin, ...(await controllerApis(parts))] },
     findImage: (name) => refuse(`the image ${name}`),

@@ -4,6 +4,7 @@ import type { WebSocket } from 'ws';
 import type { Clock, Random, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { AgentsContext, ChannelsContext } from '#ops/core/agents.ts';
+import type { DnsContext } from '#ops/ingress/dns.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { FormatExceptions } from '#store/format-guard.ts';
 import type { StoreOptions } from '#store/options.ts';
@@ -32,7 +33,7 @@ export interface Context extends Omit<StoreContext, 'store' | 'connection'>, Cha
 }
 
 /** For commands that need the store itself. */
-export interface DirectContext extends InstallContext, StoreContext, AgentsContext<WebSocket>, KeysContext {
+export interface DirectContext extends InstallContext, StoreContext, AgentsContext<WebSocket>, KeysContext, DnsContext {
   ops: Operations;
   over(connection: StoreOptions, exceptions?: FormatExceptions): DirectContext;
 }

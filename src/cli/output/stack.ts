@@ -3,13 +3,13 @@ import { describeFinding } from '#compose/file/findings.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
-import type { StackEvent } from '#ops/stacks/events.ts';
+import type { ChangeEvent } from '#ops/stacks/events.ts';
 import type { ServiceState } from '#ops/stacks/state.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
 import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from './written.ts';
 
 /** Prints findings, warnings and errors to stderr, and other progress to stdout. */
-export function printStackEvent(terminal: Terminal, event: StackEvent): void {
+export function printStackEvent(terminal: Terminal, event: ChangeEvent): void {
   switch (event.type) {
     case 'finding':
       return terminal.err(`${visible(describeFinding(event))}\n`);
@@ -23,6 +23,8 @@ export function printStackEvent(terminal: Terminal, event: StackEvent): void {
       return terminal.out(`sent ${event.name} to ${event.node_id}: ${bytesText(event.total_bytes)}\n`);
     case 'planned':
       return printChanges(terminal, event.changes);
+    case 'preview':
+      return printChanges(terminal, event.preview.changes);
     case 'written':
       // The plan has named all other records.
       printDone(
@@ -54,7 +56,7 @@ export function printUrls(terminal: Terminal, stack: string, urls: readonly stri
  */
 export async function followCompose<R>(
   terminal: Terminal,
-  operation: AsyncGenerator<StackEvent, R>,
+  operation: AsyncGenerator<ChangeEvent, R>,
   isRepeated = false,
 ): Promise<R | undefined> {
   let isRefused = false;

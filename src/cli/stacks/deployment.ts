@@ -2,7 +2,7 @@
 import { exitCodes } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import type { StackEvent } from '#ops/stacks/events.ts';
+import type { ChangeEvent } from '#ops/stacks/events.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -26,8 +26,8 @@ export async function preview(context: Context, diff: ReturnType<Operations['dif
 /** Runs an operation that deploys, and with `timeoutMs` waits for its services. Returns the exit code. */
 export async function deploy(
   context: Context,
-  stack: string,
-  run: (consent: Consent) => AsyncGenerator<StackEvent, Written[]>,
+  stack: string | undefined,
+  run: (consent: Consent) => AsyncGenerator<ChangeEvent, Written[]>,
   { isTakeover, timeoutMs, ...flags }: ConsentFlags & { isTakeover?: boolean; timeoutMs: number | undefined },
 ): Promise<number> {
   const shown = progressContext(context);
@@ -38,12 +38,13 @@ export async function deploy(
   printResult(context, deployed, () => undefined);
   const code = exitCodeOf(deployed);
   if (code !== exitCodes.done || timeoutMs === undefined || deployed.length === 0) return code;
-  if (isTakeover) {
+  if (isTakeover && stack !== undefined) {
     const taken = await showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'running' }), forEverMs);
     if (taken === exitCodes.interrupted) context.terminal.err('to see its progress: photoncloud-ctl get takeovers\n');
     if (taken !== exitCodes.done) return taken;
   }
   const ended = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
+  if (stack === undefined) return ended;
   if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
   // The stack may have been deleted meanwhile, and the wait has already explained the failure.
   const states = await follow(context.ops.stackStatus({ stack }), () => undefined).catch(() => []);

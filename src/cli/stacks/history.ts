@@ -66,6 +66,7 @@ function describeOrigin({ origin: { commit, directory, machine, subject, templat
     files: [[machine, directory].filter(Boolean).join(':') || 'files'],
     edit: ['edit of', subject],
     variables: ['variable', subject],
+    overrides: [subject],
     pull: ['stack pull'],
     rollback: ['rollback to', to],
     commit: ['commit', id, subject],

@@ -21,10 +21,10 @@ export interface StackHost {
   stdin: () => Promise<Uint8Array>;
 }
 
-type Flags = GrantFlags & { wait?: number | undefined };
+export type Flags = GrantFlags & { wait?: number | undefined };
 
 const pruneFlag = () => new Option('--prune', 'delete services of the stack that are not in the compose files').default(false);
-const deployFlags = ({ wait, allowHostAccess }: Flags) => ({ allowHostAccess, isStored: true, timeoutMs: wait });
+export const deployFlags = ({ wait, allowHostAccess }: Flags) => ({ allowHostAccess, isStored: true, timeoutMs: wait });
 
 /** Adds these commands below `stack`. */
 export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): void {
@@ -39,20 +39,8 @@ export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): vo
     // Commander would print them.
     .allowExcessArguments()
     .run(async (context, stack, name, flags, { args }) => {
-      const refusal = (problem: string): PhotonError =>
-        new PhotonError('invalid_argument', problem, {
-          next: `Use: photoncloud-ctl stack set-env ${stack} NAME, and type or pipe the value`,
-        });
-      if (args.length > 2 || name.includes('=')) throw refusal('the value must not be an argument, which other users can see');
-      if (!isVariableName(name)) throw refusal('the name of a variable has only letters, digits and underscores');
-      const { ask } = context.terminal;
-      const value = ask
-        ? await ask(`Value of ${name}: `, true)
-        : Buffer.from(await stdin())
-            .toString()
-            .replace(/\r?\n$/, '');
-      // The usual cause is a failed command before a pipe.
-      if (value === '') throw refusal('the value is empty');
+      const usage = `photoncloud-ctl stack set-env ${stack} NAME`;
+      const value = await readValue(context, { args, isName: isVariableName(name), name, stdin, usage });
       return setVariable(context, stack, { [name]: value }, flags);
     });
   command('unset-env', 'remove variables that are set in the cluster, and deploy without them')
@@ -61,10 +49,40 @@ export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): vo
   command('rollback', 'deploy the files and images of a previous deployment; the variables of the cluster stay')
     .option('--to <number>', 'a number from stack history; by default it undoes the last change of a service', positiveNumber)
     .option('--restore-env <name>', 'also give this variable the value that it had then; may be given more than once', collect)
+    .addOption(new Option('--restore-all-env', 'also restore all variables that have changed since').conflicts('restoreEnv'))
     .addOption(pruneFlag())
-    .run((context, stack, { prune, restoreEnv, to, ...flags }) =>
-      deploy(context, stack, (consent) => context.ops.rollbackStack({ stack, to, prune, restoreEnv, ...consent }), deployFlags(flags)),
+    .run((context, stack, { prune, restoreAllEnv, restoreEnv, to, ...flags }) =>
+      deploy(
+        context,
+        stack,
+        (consent) => context.ops.rollbackStack({ stack, to, prune, restoreEnv, restoreAllEnv, ...consent }),
+        deployFlags(flags),
+      ),
     );
+}
+
+/** Reads the value of a variable from a prompt or stdin. Throws `invalid_argument` if it is empty, or among the two arguments. */
+export async function readValue(
+  { terminal: { ask } }: Context,
+  {
+    args,
+    isName,
+    name,
+    stdin,
+    usage,
+  }: { args: readonly string[]; isName: boolean; name: string; usage: string } & Pick<StackHost, 'stdin'>,
+): Promise<string> {
+  const refusal = (problem: string) => new PhotonError('invalid_argument', problem, { next: `Use: ${usage}, and type or pipe the value` });
+  if (args.length > 2 || name.includes('=')) throw refusal('the value must not be an argument, which other users can see');
+  if (!isName) throw refusal('the name of a variable has only letters, digits and underscores');
+  const value = ask
+    ? await ask(`Value of ${name}: `, true)
+    : Buffer.from(await stdin())
+        .toString()
+        .replace(/\r?\n$/, '');
+  // The usual cause is a failed command before a pipe.
+  if (value === '') throw refusal('the value is empty');
+  return value;
 }
 
 function setVariable(context: Context, stack: string, setVariables: Record<string, string | null>, flags: Flags): Promise<number> {

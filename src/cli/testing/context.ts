@@ -25,6 +25,7 @@ export function testContext(options: Partial<DirectContext> = {}): TestContext {
     },
     openAgents: new MemoryAgents().openAgents,
     askAboutKey: () => Promise.reject(new Error('a simulated store has no controller')),
+    resolveHost: () => Promise.resolve([]),
     configFile: '/nowhere/config.toml',
     output: 'table',
     terminal: {

@@ -1,4 +1,5 @@
 // Replaces variables in texts of compose files and env files, by the rules of the Compose Specification.
+import { isServiceVariable, serviceVariable } from '#model/stacks/rules.ts';
 
 /** Variables can't be listed, so that a caller sees which of them the files use. */
 export interface Variables {
@@ -24,8 +25,17 @@ export class ClusterVariables implements Variables {
     return this.#values.get(name);
   }
 
+  /** Returns those that are for all services. */
   all(): [string, string][] {
-    return [...this.#values.keys()].map((name) => [name, this.get(name) ?? '']);
+    return [...this.#values.keys()].filter((name) => !isServiceVariable(name)).map((name) => [name, this.get(name) ?? '']);
+  }
+
+  /** Returns those that are only for the service with this record, by the names that it gets. */
+  ofService(record: string): [string, string][] {
+    const prefix = serviceVariable(record, '');
+    return [...this.#values.keys()]
+      .filter((name) => name.startsWith(prefix))
+      .map((name) => [name.slice(prefix.length), this.get(name) ?? '']);
   }
 }
 

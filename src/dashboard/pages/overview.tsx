@@ -83,6 +83,9 @@ function Stacks({ services }: { services: readonly ServiceSummary[] }) {
               <strong className="grow clipped">{stack}</strong>
               {own[0] && <ServiceStatus service={own[0]} />}
             </span>
+            <small className="muted clipped">
+              {own.flatMap(({ urls = [] }) => urls).sort((a, b) => a.length - b.length)[0] ?? 'No domain'}
+            </small>
             <span className="marks">
               {own.slice(0, mostMarks).map((one) => (
                 <i key={one.service} className={stateOf(one).tone} />

@@ -80,6 +80,20 @@ export function ServiceLinks({ names }: { names: readonly string[] }) {
   ));
 }
 
+/** Links to apps. The URL of a wildcard route leads nowhere. */
+export function Urls({ urls = [], most = 3 }: { urls?: readonly string[] | undefined; most?: number }) {
+  return (
+    <span className="urls">
+      {urls.slice(0, most).map((url) => (
+        <a key={url} href={url.includes('*') ? undefined : url} target="_blank" rel="noreferrer">
+          {url}
+        </a>
+      ))}
+      {urls.length > most && <span className="muted">and {urls.length - most} more</span>}
+    </span>
+  );
+}
+
 export function ServiceTable({ services, first }: { services: readonly ServiceSummary[]; first: number }) {
   return (
     <Table
@@ -87,10 +101,13 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
       first={first}
       rows={byUrgency(services)}
       keyOf={({ service }) => service}
-      textOf={(one) => `${one.service} ${one.image} ${stateOf(one).label}`}
+      textOf={(one) => `${one.service} ${one.image} ${stateOf(one).label} ${one.urls?.join(' ') ?? ''}`}
       columns={[
         { title: 'Service', cell: ({ service }) => <Link href={`/services/${service}`}>{service}</Link> },
         { title: 'State', cell: (one) => <ServiceStatus service={one} /> },
+        ...(services.some(({ urls }) => urls)
+          ? [{ title: 'URL', kind: 'detail', cell: (one: ServiceSummary) => <Urls urls={one.urls} most={1} /> } as const]
+          : []),
         { title: 'Runs', kind: 'detail', cell: ({ image }) => <code className="muted clipped">{image}</code> },
         {
           title: 'Ready',

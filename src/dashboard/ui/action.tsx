@@ -6,17 +6,11 @@ import { type ReactNode, useEffect, useId, useRef, useState } from 'react';
 import { call, RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
 import { useMay } from '#dashboard/api/person.ts';
-import { useOperation } from '#dashboard/api/queries.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#dashboard/api/types.ts';
 import { type AccessRequest, type Change, Changes, HostAccess, Planned } from './changes.tsx';
-import { Failure, Loaded } from './layout.tsx';
+import { Failure } from './layout.tsx';
+import { Outcome, useDryRun } from './review.tsx';
 import { Command } from './text.tsx';
-
-/** The operations that have a dry run with the same input. */
-const dryRuns: Partial<Record<OperationName, 'diffDocuments' | 'diffStack'>> = {
-  applyDocuments: 'diffDocuments',
-  deployStack: 'diffStack',
-};
 
 interface ActionProps<N extends OperationName> {
   /** A verb, on the button that opens the dialog and on the one that confirms. */
@@ -34,10 +28,14 @@ interface ActionProps<N extends OperationName> {
   look?: 'primary' | 'danger' | 'quiet';
   /** The fields are not filled in yet. */
   isIncomplete?: boolean;
+  /** The same for fields outside the dialog, which then does not open. */
+  isDisabled?: boolean;
   /** Fields and explanations, above the difference. */
   children?: ReactNode;
   /** Keeps the dialog open with the result, such as a new token. */
   showResult?: (result: ResultOf<N>) => ReactNode;
+  /** Explains an error better than its own advice does; undefined for the others. */
+  showError?: (error: RequestError) => ReactNode;
   onOpen?: () => void;
   onClose?: () => void;
   onProgress?: (progress: ProgressOf<N>) => void;
@@ -57,7 +55,7 @@ export function Action<N extends OperationName>(props: ActionProps<N>) {
   };
   return (
     <>
-      <button type="button" className={props.look} aria-haspopup="dialog" onClick={open}>
+      <button type="button" className={props.look} aria-haspopup="dialog" disabled={props.isDisabled && !isOpen} onClick={open}>
         {props.label}
       </button>
       {isOpen && <Confirmation {...props} onClose={close} />}
@@ -75,8 +73,7 @@ function checkWritten(result: unknown): void {
 }
 
 function useConfirmation<N extends OperationName>({ operation, input, isIncomplete, onProgress }: ActionProps<N>) {
-  const dryRun = dryRuns[operation];
-  const preview = useOperation(dryRun as 'diffDocuments', input as never, { enabled: dryRun !== undefined && !isIncomplete, watch: [] });
+  const dryRun = useDryRun(operation, isIncomplete ? undefined : input);
   const change = useMutation({
     gcTime: 0,
     async mutationFn(confirmed: readonly string[]) {
@@ -91,25 +88,25 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
     onSettled: () => noteChanges(),
   });
   const needed = change.error instanceof RequestError ? change.error.problem.grant_needed : undefined;
-  const requests = (needed?.requests as AccessRequest[] | undefined) ?? (dryRun && preview.data?.host_access) ?? [];
+  const requests = (needed?.requests as AccessRequest[] | undefined) ?? dryRun?.preview?.host_access ?? [];
   const mayGrant = useMay('addGrant') && needed?.may_grant !== false;
   // Other operations, such as a restart, take no confirmation: their error says how to grant.
   const isAsked = mayGrant && requests.length > 0 && (dryRun !== undefined || granting.has(operation));
-  return { preview: dryRun && preview, change, requests, isAsked, isExplained: isAsked && needed !== undefined };
+  return { dryRun, change, requests, isAsked, isExplained: isAsked && needed !== undefined };
 }
 
-const granting = new Set<OperationName>(['addGrant', 'undoRollout', 'rollbackStack', 'putRecord', 'writeEdit', 'setSecret']);
+const granting = new Set<OperationName>(['addGrant', 'undoRollout', 'approveCommit', 'putRecord', 'writeEdit', 'setSecret']);
 
 function Confirmation<N extends OperationName>(props: ActionProps<N>) {
-  const { label, title, changes, command, look, isIncomplete, children, showResult, onDone, onClose } = props;
-  const { preview, change, requests, isAsked, isExplained } = useConfirmation(props);
+  const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } = props;
+  const { dryRun, change, requests, isAsked, isExplained } = useConfirmation(props);
   const [agreed, setAgreed] = useState('');
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
   useEffect(() => dialog.current?.showModal(), []);
   const ids = isAsked ? requests.map(({ id }) => id) : [];
   const isAgreed = ids.length === 0 || agreed === ids.join();
-  const isReady = !isIncomplete && !change.isPending && isAgreed && (!preview || (preview.isSuccess && preview.isFetchedAfterMount));
+  const isReady = !isIncomplete && !change.isPending && isAgreed && dryRun?.hasPassed !== false;
   const onSuccess = (result: ResultOf<N>): void => {
     if (!showResult) dialog.current?.close();
     onDone?.(result);
@@ -129,7 +126,11 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
           <div className="dialog-body">
             {children}
             {changes && <Changes changes={changes} />}
-            {preview && !isIncomplete && <Loaded query={preview}>{(data) => <Planned preview={data} />}</Loaded>}
+            {dryRun && (
+              <Outcome dryRun={dryRun} isBrief>
+                {(preview) => <Planned preview={preview} />}
+              </Outcome>
+            )}
             {requests.map((request) => (
               <HostAccess key={request.id} request={request} />
             ))}
@@ -143,7 +144,9 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
               <small className="muted">The same in a terminal</small>
               <Command text={isAsked ? `${command} --allow-host-access` : command} />
             </div>
-            {change.error && !isExplained && <Failure error={change.error} />}
+            {change.error &&
+              !isExplained &&
+              ((change.error instanceof RequestError && showError?.(change.error)) || <Failure error={change.error} />)}
           </div>
         )}
         <footer className="row">

@@ -60,12 +60,12 @@ export function Section({ title, note, actions, children }: { title: string; not
 }
 
 /** Each tab has an address. */
-export function Tabs({ tabs }: { tabs: readonly { label: string; href: string }[] }) {
+export function Tabs({ tabs }: { tabs: readonly { label: string; href: string; isCurrent?: boolean }[] }) {
   const [location] = useLocation();
   return (
     <nav className="tabs" aria-label="Views">
-      {tabs.map(({ href, label }) => (
-        <Link key={href} href={href} aria-current={location === href ? 'page' : undefined}>
+      {tabs.map(({ href, label, isCurrent = location === href }) => (
+        <Link key={href} href={href} aria-current={isCurrent ? 'page' : undefined}>
           {label}
         </Link>
       ))}

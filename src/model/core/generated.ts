@@ -7141,7 +7141,7 @@ export interface Stack {
      */
     version: string;
     /**
-     * Their names.
+     * Their names. `SERVICE:NAME` is a variable of one service, which `env set` has given it.
      *
      * @maxItems 1024
      */
@@ -7152,6 +7152,12 @@ export interface Stack {
      * @maxItems 1024
      */
     of_operators?: string[];
+  };
+  /**
+   * By the name of a service: what `domain add` and `db attach` have given it. Each deployment adds it to the files.
+   */
+  overrides?: {
+    [k: string]: ServiceOverrides;
   };
   /**
    * The last deployments, newest first.
@@ -7320,6 +7326,47 @@ export interface BackupSettings2 {
   exclude?: string[];
 }
 /**
+ * What the cluster adds to one service.
+ */
+export interface ServiceOverrides {
+  /**
+   * HTTP routes. One of the files for the same host has precedence.
+   *
+   * @maxItems 32
+   *
+   * Items: A route.
+   */
+  routes?: {
+    /**
+     * A host name, lower case.
+     */
+    host: string;
+    /**
+     * A TCP port.
+     */
+    port?: number;
+  }[];
+  /**
+   * They replace a database or an environment variable of the files with the same `env`.
+   *
+   * @maxItems 8
+   */
+  databases?: {
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    server: string;
+    /**
+     * The variable that gets the URL, with user and password.
+     */
+    env: string;
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    name?: string;
+  }[];
+}
+/**
  * One deployment of a stack.
  */
 export interface Deployment {
@@ -7378,9 +7425,9 @@ export interface Deployment {
  */
 export interface DeploymentOrigin {
   /**
-   * The files of a machine, `stack edit`, `stack set-env`, `stack pull`, `stack rollback`, a commit, or a template.
+   * The files of a machine, `stack edit`, `stack set-env`, a change of `overrides`, `stack pull`, `stack rollback`, a commit, or a template.
    */
-  type: 'files' | 'edit' | 'variables' | 'pull' | 'rollback' | 'commit' | 'template';
+  type: 'files' | 'edit' | 'variables' | 'overrides' | 'pull' | 'rollback' | 'commit' | 'template';
   /**
    * Host name of the machine with the files.
    */
@@ -7394,7 +7441,11 @@ export interface DeploymentOrigin {
    */
   commit?: string;
   /**
-   * The subject of the commit, or the names of the changed files or variables.
+   * The author of the commit, as git has recorded it.
+   */
+  author?: string;
+  /**
+   * The subject of the commit, or the names of the changed files, variables or domains.
    */
   subject?: string;
   /**

@@ -30,5 +30,11 @@ export function checkStackName(name: string): void {
   });
 }
 
+/** Returns the name under which the cluster keeps an environment variable of one service. No compose file can have that name. */
+export const serviceVariable = (service: string, name: string): string => `${service}:${name}`;
+
+/** Checks whether a name is one of `serviceVariable`. */
+export const isServiceVariable = (name: string): boolean => /^[a-z0-9-]{1,63}:[A-Za-z_][\w.-]{0,191}$/.test(name);
+
 /** Checks whether a compose file can use a variable of this name. */
 export const isVariableName = (name: string): boolean => /^[A-Za-z_]\w{0,255}$/.test(name);

@@ -39,7 +39,12 @@ async function plan(context: OpContext, manifests: readonly Manifest[], whole = 
  * @role deployer for stacks, changes
  */
 export async function applyDocuments(context: SecretsContext, { sources, ...consent }: Documents): Promise<Written[]> {
-  const { jobs, writeShared, ...records } = await readDocuments(context, sources);
+  return applyRecords(context, await parse(context, 'documents', sources, { clusterId: context.clusterId }), consent);
+}
+
+/** Writes parsed documents, as `applyDocuments` does. */
+export async function applyRecords(context: SecretsContext, given: Records, consent: Consent): Promise<Written[]> {
+  const { jobs, writeShared, ...records } = await withProvision(context, given);
   const written = await write(context, records, { ...consent, hasDocuments: true });
   if (!isComplete(written)) return written;
   await writeShared();
@@ -52,12 +57,11 @@ interface Records {
   manifests: Manifest[];
 }
 
-/** Parses the documents, and adds the records that their databases need. `jobs`: those that create the databases. */
-async function readDocuments(
+/** Adds the records that the databases of the documents need. `jobs`: those that create the databases. */
+async function withProvision(
   context: SecretsContext,
-  sources: readonly Source[],
+  { contents, manifests }: Records,
 ): Promise<Records & Pick<Provision, 'writeShared'> & { jobs: string[] }> {
-  const { contents, manifests } = await parse(context, 'documents', sources, { clusterId: context.clusterId });
   const services = manifests.filter(({ kind }) => kind === 'service');
   const provision = await planDatabases(
     context,
@@ -84,8 +88,13 @@ async function write(context: SecretsContext, { contents, manifests }: Records, 
 
 /** Returns what `applyDocuments` would change, and the controller's next actions. Writes nothing. @role viewer for stacks */
 export async function diffDocuments(context: SecretsContext, { sources, ...given }: Documents): Promise<Preview> {
+  return diffRecords(context, await parse(context, 'documents', sources, { clusterId: context.clusterId }), given);
+}
+
+/** Returns what `applyRecords` would change. */
+export async function diffRecords(context: SecretsContext, records: Records, given: Consent): Promise<Preview> {
   const consent: GrantOptions = { ...given, hasDocuments: true };
-  const { contents, manifests } = await readDocuments(context, sources);
+  const { contents, manifests } = await withProvision(context, records);
   if (contents.length === 0) return previewChanges(context, await plan(context, manifests), consent);
   await checkExists(context);
   return previewSecrets(context, await withSecrets(context, (secrets) => planSecrets(context, secrets, contents, manifests)), consent);

@@ -5,7 +5,7 @@ import type { ComposeBundle } from '#compose/bundle.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject, ownField } from '#model/core/json.ts';
 import { builderRole, type GitRemote } from '#model/stacks/git.ts';
-import { checkStackName } from '#model/stacks/rules.ts';
+import { checkStackName, isServiceVariable } from '#model/stacks/rules.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import type { WarningEvent } from '#ops/core/stream.ts';
 import { untilReported } from '#ops/images/push.ts';
@@ -46,6 +46,7 @@ export async function buildProject(context: AgentsContext, { project, remote, st
   if (builds.length === 0) return bundle;
   const checked = builds.map(checkBuild);
   const isUsed = ([name, value]: [string, string]): boolean =>
+    !isServiceVariable(name) &&
     checked.some(({ args, secrets }) => secrets.some((one) => one.name === name) || args.some(([, one]) => one.includes(value)));
   const used = Object.fromEntries(Object.entries(variables).filter(isUsed));
   const builders = await findBuilders(context, stack);

@@ -33,7 +33,7 @@ export interface Claim {
   deleted?: readonly Service[];
   dropped?: readonly Service[];
   /** Absent if the files stay as they are. `backup`: the settings at their top. */
-  files?: { content: Content; variables: PlannedVariables; source: Stack['source']; backup: Stack['backup'] };
+  files?: { content: Content; variables: PlannedVariables; source: Stack['source']; backup: Stack['backup'] } & Pick<Stack, 'overrides'>;
 }
 
 /** Checks whether a change is that of a service or a job. */
@@ -58,8 +58,8 @@ export function refuseOthers({ clock }: OpContext, { deployments: [latest] = [],
 /** Throws `conflict` if the deployments or the variables have changed since `read`. */
 export function refuseChanged(context: OpContext, record: Stack, read: Stack): void {
   refuseOthers(context, record, read.deployments?.[0]?.number ?? 0);
-  if (sameJson(record.variables, read.variables)) return;
-  throw new PhotonError('conflict', 'its variables were changed meanwhile; no service was changed', {
+  if (sameJson(record.variables, read.variables) && sameJson(record.overrides, read.overrides)) return;
+  throw new PhotonError('conflict', 'its variables or domains were changed meanwhile; no service was changed', {
     where: `stack ${record.stack}`,
     next: 'Run the command again',
   });
@@ -88,7 +88,8 @@ export async function* asDeployment(
     const source = files?.source ?? (deployment ? sourceAfter(record, deployment) : record.source) ?? {};
     // Only the rollout of a commit reads them.
     const revisions = source.git && revisionsAfter(record, claim.origin, services);
-    const next = { ...record, variables, revisions, source: Object.keys(source).length > 0 ? source : undefined };
+    const { overrides = {} } = files ?? record;
+    const next = { ...record, variables, revisions, source: unlessEmpty(source), overrides: unlessEmpty(overrides) };
     if (!deployment || !previous) return next;
     return { ...next, ...(files && { backup: backupAfter(record, files.backup) }), deployments: keptOf([deployment, ...previous]) };
   });
@@ -108,6 +109,8 @@ export async function* asDeployment(
     if (deployment) await changeStackRecord(context, read.stack, ended).catch(() => undefined);
   }
 }
+
+const unlessEmpty = <T extends object>(fields: T): T | undefined => (Object.keys(fields).length > 0 ? fields : undefined);
 
 /** Checks whether a deployment needs a place in the history. `version`: of its content, if that was kept. */
 function hasChanges({ changes, deleted = [], dropped = [], files, origin, read }: Claim, version: string | undefined): boolean {

@@ -90,7 +90,7 @@ export async function* deployCommit(
   const project = await repository.readProject({ commit, path, names, env_files, profiles, variables });
   if (project.builds.length > 0) await onBuild?.();
   const bundle = withRoutes(await buildProject(context, { stack, remote, project, variables }), routes);
-  const origin = { type: 'commit', commit, subject: plainText(project.subject, 200) } as const;
+  const origin = { type: 'commit', commit, author: project.author, subject: plainText(project.subject, 200) } as const;
   const input = { ...consent, stack, bundle, origin, basedOn: deployments?.[0]?.number ?? 0, prune: true };
   return yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, { type: 'commit' });
 }

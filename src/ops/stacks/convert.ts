@@ -29,7 +29,7 @@ export interface ConvertInput {
  */
 export async function* convertRecords(
   context: Pick<OpContext, 'parse' | 'person'>,
-  { bundle, clusterVariables = {}, stack }: ConvertInput & Pick<ComposeInput, 'clusterVariables'>,
+  { bundle, clusterVariables = {}, overrides, stack }: ConvertInput & Pick<ComposeInput, 'clusterVariables' | 'overrides'>,
   running: readonly Service[],
   place?: (converted: Conversion) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>>,
 ): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
@@ -42,6 +42,7 @@ export async function* convertRecords(
     built: new Set(built.keys()),
     isDeployment: place !== undefined,
     clusterVariables,
+    overrides,
     ...(stack !== undefined && { stack }),
   };
   const first = await parse(context, 'compose', bundle, input);

@@ -67,7 +67,8 @@ export async function* deleteStack(
   if (record) refuseOthers(context, record, undefined);
   // First, so that the source does not deploy the services again.
   await disconnectStack(context, { stack });
-  if (record?.source) await changeStackRecord(context, stack, (one) => ({ ...one, source: undefined }));
+  if (record?.source ?? record?.overrides)
+    await changeStackRecord(context, stack, (one) => ({ ...one, source: undefined, overrides: undefined }));
   const secrets = await secretNames(context, stack);
   const records = yield* deleteWithSecrets(context, stack, [...services, ...policies], secrets);
   const failure = isComplete(records) && !hasData ? await deleteRecord(context, stack, secrets) : undefined;

@@ -73,7 +73,7 @@ import {
 import { type Content, largestPlainContent, recordOrEmpty } from './record.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
-import { type Basis, refuseBeyondStack, remarkSettings, stageVariables } from './stored-input.ts';
+import { type Basis, hasUnappliedOverrides, refuseBeyondStack, remarkSettings, stageVariables } from './stored-input.ts';
 import { warnOfUnreadLabels } from './traefik.ts';
 import { planVariables } from './variables.ts';
 import { deleteWithSecrets, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
@@ -127,7 +127,11 @@ interface Converted {
 async function* convertForNodes(
   context: StackContext,
   { bundle, dataOn, ignoreDataOn, prune, stack, takeOver }: DeployInput,
-  { basis, clusterVariables, wasCommit }: { basis: Basis; clusterVariables: Record<string, string>; wasCommit: boolean },
+  {
+    basis,
+    wasCommit,
+    ...stored
+  }: { basis: Basis; clusterVariables: Record<string, string>; wasCommit: boolean } & Pick<Stack, 'overrides'>,
   services: readonly Service[],
   others: readonly Service[],
 ): AsyncGenerator<StackEvent, Converted> {
@@ -138,7 +142,7 @@ async function* convertForNodes(
   const isVersioned = !!bundle.template_files || (bundle.machine_id === undefined && isWithin(bundle.directory, repositoryRoot));
   const last = await readLastTakeover(context, stack);
   const done = services.length > 0 && last.record?.phase === 'running' ? last.record : undefined;
-  const converted = yield* convertRecords(context, { bundle, stack, clusterVariables }, services, async function* (first) {
+  const converted = yield* convertRecords(context, { bundle, stack, ...stored }, services, async function* (first) {
     const { project, relative, services: desired } = first;
     const given = { stack, present: services, machineId: bundle.machine_id, dataOn, ignoreDataOn, isTakenOver: done !== undefined };
     const readImages = Object.keys(bundle.image_volumes ?? {});
@@ -185,7 +189,7 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
   const variables = await planVariables(context, read, input.setVariables ?? {}, basis.type !== 'rollback');
   if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
-  const given = { basis, clusterVariables: variables.values, wasCommit: isFromCommit(read) };
+  const given = { basis, clusterVariables: variables.values, overrides: overridesAfter(read, basis), wasCommit: isFromCommit(read) };
   const { converted, ofData, old, placed } = yield* convertForNodes(context, input, given, services, others);
   const backup = yield* remarkSettings(input, { read, converted, variables });
   const ofDeployers = setByDeployers(variables).filter((name) => converted.usedVariables.includes(name));
@@ -221,7 +225,9 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
   refuseForeign(stack, changes);
   for (const { name } of services.filter((one) => one.stopped && servicesOf(changes).some((it) => it.name === one.name && !it.stopped)))
     yield { type: 'warning', message: `${name} is stopped, and this deployment starts it again` };
-  if (isStored) await refuseBeyondStack(context, stack, changes, isKept(basis) ? [] : ofDeployers);
+  const unchosen = changes.filter(({ manifest }) => basis.type !== 'edit' || !basis.jobs?.includes(manifest.ids[0] ?? ''));
+  if (isStored || hasUnappliedOverrides(read, services, converted.services))
+    await refuseBeyondStack(context, stack, unchosen, isKept(basis) ? [] : ofDeployers);
   if (ofData) {
     await refuseSecondWriters(context, changes.filter(isService), ofData, others);
     await checkLeftData(context, changes.filter(isService), ofData);
@@ -310,13 +316,21 @@ export async function* deployBundle(
   for (const { name } of placed.transfers.filter(({ archive }) => archive.bytes === 0 && !mounted.includes(archive.volume)))
     yield { type: 'warning', message: `${name} was too large to keep. An instance waits if its node no longer has these files` };
   yield* sendDirectories(context, placed.transfers, basis.type === 'commit');
-  const files = { content: await contentOf(context, input, plan), variables, source: input.source, backup: converted.backup };
+  const files = {
+    content: await contentOf(context, input, plan),
+    variables,
+    source: input.source,
+    backup: converted.backup,
+    overrides: overridesAfter(read, basis),
+  };
   const deleted = input.prune === true ? left.services : [];
   for (const { name } of basis.type === 'commit' ? deleted : [])
     yield { type: 'warning', message: `${name} is deleted before the other services are ready, because one needs its port or its data` };
   const claim = { read, origin: input.origin ?? { type: 'files' as const }, changes, deleted, dropped, files };
   return yield* asDeployment(context, claim, () => writeStack(context, input, plan, grants));
 }
+
+const overridesAfter = ({ overrides = {} }: Stack, basis: Basis) => (basis.type === 'edit' && basis.overrides) || overrides;
 
 /** Checks whether a bundle is made of the content that the history keeps. */
 const isKept = ({ type }: Basis): boolean => type === 'edit' || type === 'rollback';

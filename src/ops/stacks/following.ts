@@ -25,8 +25,9 @@ import { type CommitRequest, commitProgress, describeDeployed, followingObstacle
 import { deployCommit, putText, readDeployKey, readText, remoteOf, waitStack } from './commit.ts';
 import type { StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
-import { changeStackRecord, readStackRecord, readVariables } from './record.ts';
+import { changeStackRecord, readStackRecord, readVariables, recordOrEmpty } from './record.ts';
 import { readStack } from './records.ts';
+import { storeVariables } from './redeploy.ts';
 import { openRepository } from './repository.ts';
 
 /** The input of `connectStack`. An absent setting stays as it is. */
@@ -46,6 +47,8 @@ export interface ConnectInput {
   fingerprint?: string | undefined;
   /** Replaces the deploy key. */
   newKey?: boolean;
+  /** They become variables of the cluster before the first commit is deployed. */
+  variables?: Record<string, string> | undefined;
   /** Confirms that the repository replaces the services that the stack has from other files. */
   prune?: boolean;
 }
@@ -67,7 +70,7 @@ async function changeGit(context: OpContext, stack: string, change: (git: GitSou
  * @role deployer for stacks, changes, secret
  */
 export async function* connectStack(context: StackContext, input: ConnectInput): AsyncGenerator<MessageEvent, CommitRequest> {
-  const { fingerprint, newKey, prune, stack, token, url, ...settings } = input;
+  const { fingerprint, newKey, prune, stack, token, url, variables = {}, ...settings } = input;
   checkStackName(stack);
   const { scheme, user } = parseGitUrl(url);
   const isSsh = scheme === 'ssh';
@@ -99,6 +102,7 @@ export async function* connectStack(context: StackContext, input: ConnectInput):
     throw new PhotonError(thrown.code, thrown.describe(), { next });
   });
   if (settings.path !== undefined) await repository.checkDirectory(commit, settings.path);
+  if (Object.keys(variables).length > 0) await storeVariables(context, await recordOrEmpty(context, stack), variables);
   if (token !== undefined) await putText(context, gitSecret(stack, 'token'), `${url}\n${token}`);
   await changeStackRecord(context, stack, (record) => ({ ...record, source: { git: { ...git, ref } } }));
   yield { type: 'note', message: describeSource(stack, { ...git, ref }) };

@@ -62,6 +62,10 @@ export async function exportStack(
   context: SecretsContext,
   { number, stack }: { stack: string; number?: number | undefined },
 ): Promise<ExportedProject & { number: number }> {
-  const { content, deployment } = await readContent(context, await recordOrEmpty(context, stack), number);
-  return { number: deployment.number, ...(await parse(context, 'export', stack, content)) };
+  const record = await recordOrEmpty(context, stack);
+  const { content, deployment } = await readContent(context, record, number);
+  const project = await parse(context, 'export', stack, content);
+  for (const name of Object.keys(record.overrides ?? {}))
+    project.warnings.push(`The export lacks the domains and databases that ${name} was given in the cluster`);
+  return { number: deployment.number, ...project };
 }

@@ -6,6 +6,7 @@ import { describeFollowing } from './following.ts';
 import { findStack, servicesByStack } from './records.ts';
 import { readStates, type ServiceState } from './state.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
+import { readUrls } from './urls.ts';
 import { recordsIn, recordIn } from '#plan/core/entries.ts';
 
 /** A stack with the state of its services. */
@@ -51,6 +52,8 @@ export async function* stackStatus(context: OpContext, { stack }: { stack: strin
 export interface ServiceSummary extends ServiceState {
   stack?: string;
   is_job?: true;
+  /** Of its HTTP routes. */
+  urls?: string[];
 }
 
 /** Returns the state of the valid services and jobs, or of those with this stack or name; internal jobs only by name. @role viewer for stacks */
@@ -61,9 +64,16 @@ export async function listServices(context: OpContext, only: { stack?: string; s
     const record = recordIn(one);
     return record && (only.stack ?? record.stack) === record.stack && (only.service ?? record.name) === record.name;
   });
+  const urlsOf = await readUrls(context, [...records.values()]);
   return (await readStates(context, found)).map((state) => {
-    const { kind, stack } = records.get(state.service) ?? {};
-    return { ...state, ...(stack !== undefined && { stack }), ...(kind === 'job' && { is_job: true as const }) };
+    const { kind, routes, stack } = records.get(state.service) ?? {};
+    const urls = urlsOf(routes);
+    return {
+      ...state,
+      ...(urls.length > 0 && { urls }),
+      ...(stack !== undefined && { stack }),
+      ...(kind === 'job' && { is_job: true as const }),
+    };
   });
 }
 

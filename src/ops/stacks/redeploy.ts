@@ -1,6 +1,7 @@
 // Deploys kept content again: with an edited file, with other variables, or as it was. None of this needs the machine with the files.
 // Each operation returns as `deployStack`, and throws as it and `readContent`.
 import { PhotonError } from '#model/core/errors.ts';
+import type { Stack } from '#model/core/generated.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
 import { listed } from '#model/core/phrases.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
@@ -10,20 +11,31 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { imagesAfter, onlyVariablesSince, rollbackTarget } from '#plan/stacks/deployments.ts';
 import { refuseChanged, refuseOthers } from './claim.ts';
-import { deployBundle, type DeployInput } from './deploy.ts';
+import { deployBundle, type DeployInput, diffBundle } from './deploy.ts';
 import { keptDirectories } from './directories.ts';
-import type { StackEvent } from './events.ts';
+import type { ChangeEvent, DryRun } from './events.ts';
 import { changeStackRecord, type Content, readContent, readVariables, recordOrEmpty } from './record.ts';
 import { findStack, readStack } from './records.ts';
 import type { Basis } from './stored-input.ts';
 import { planVariables, putVariables } from './variables.ts';
 
 type RedeployContext = AgentsContext & SecretsContext;
-type Redeployed = AsyncGenerator<StackEvent, Written[]>;
+type Redeployed = AsyncGenerator<ChangeEvent, Written[]>;
 
 /** Deploys a bundle that is made of kept content. Each service keeps the image of its tag, unless a rollback has another. */
-function redeploy(context: RedeployContext, { directories }: Content, input: DeployInput, basis: Basis): Redeployed {
-  return deployBundle({ ...context, directories: keptDirectories(directories) }, { keepImages: true, ...input }, basis);
+export async function* redeploy(
+  given: RedeployContext,
+  content: Content,
+  { dryRun, ...rest }: DeployInput & DryRun,
+  basis: Basis,
+): Redeployed {
+  const [context, input] = [
+    { ...given, directories: keptDirectories(content.directories) },
+    { keepImages: true, ...rest },
+  ];
+  if (dryRun !== true) return yield* deployBundle(context, input, basis);
+  yield { type: 'preview', preview: yield* diffBundle(context, input, basis) };
+  return [];
 }
 
 /** A file of the latest deployment. */
@@ -70,7 +82,7 @@ export async function readStackFile(context: SecretsContext, input: { stack: str
  */
 export async function* editStack(
   context: RedeployContext,
-  { file: name, text, ...input }: { stack: string; basedOn: number; file: string; text: string; prune?: boolean } & Consent,
+  { file: name, text, ...input }: { stack: string; basedOn: number; file: string; text: string; prune?: boolean } & Consent & DryRun,
 ): Redeployed {
   const record = await recordOrEmpty(context, input.stack);
   refuseOthers(context, record, input.basedOn);
@@ -81,13 +93,13 @@ export async function* editStack(
   const bundle = { ...content.bundle, files: { ...content.bundle.files, ...seen } };
   const origin = { type: 'edit', subject: subjectOf([file]) } as const;
   const written = yield* redeploy(context, content, { ...input, bundle, origin }, { type: 'edit', seen, changed: [path] });
-  if (isUnchanged(written)) yield { type: 'warning', message: `The edit of ${file} has changed no service` };
+  if (!input.dryRun && isUnchanged(written)) yield { type: 'warning', message: `The edit of ${file} has changed no service` };
   return written;
 }
 
 const isUnchanged = (written: readonly Written[]): boolean =>
   written.every(({ action, kind }) => kind !== 'service' || action === 'unchanged');
-const subjectOf = (names: readonly string[]): string => names.join(', ').slice(0, 200).toWellFormed();
+export const subjectOf = (names: readonly string[]): string => names.join(', ').slice(0, 200).toWellFormed();
 
 /**
  * Sets variables in the cluster, or with null removes them, and deploys the latest deployment with them. If the stack has no service, or
@@ -96,7 +108,7 @@ const subjectOf = (names: readonly string[]): string => names.join(', ').slice(0
  */
 export async function* setStackVariables(
   context: RedeployContext,
-  input: { stack: string; setVariables: Record<string, string | null> } & Consent,
+  input: { stack: string; setVariables: Record<string, string | null> } & Consent & DryRun,
 ): Redeployed {
   const { setVariables, stack } = input;
   const read = await recordOrEmpty(context, stack);
@@ -113,11 +125,8 @@ export async function* setStackVariables(
     const given = { ...input, bundle: content.bundle, basedOn: deployment.number, origin };
     return yield* redeploy(context, content, given, { type: 'edit', seen: {}, changed: [] });
   }
-  const variables = await putVariables(context, read, await planVariables(context, read, setVariables, true));
-  await changeStackRecord(context, stack, (record) => {
-    refuseChanged(context, record, read);
-    return { ...record, variables };
-  });
+  if (input.dryRun) await planVariables(context, read, setVariables, true);
+  else await storeVariables(context, read, setVariables);
   const isNew = !read.source && !read.variables && !read.deployments;
   const why = services.length > 0 ? 'has no kept files' : `${isNew ? 'did not exist until now, and ' : ''}has no services yet`;
   const next = `its next deployment${read.source?.git ? `. To start that: photoncloud-ctl stack resume ${stack}` : ''}`;
@@ -125,12 +134,23 @@ export async function* setStackVariables(
   return [];
 }
 
+/** Stores variables without a deployment. Throws as `planVariables` and `refuseChanged`. */
+export async function storeVariables(context: SecretsContext, read: Stack, changes: Record<string, string | null>): Promise<void> {
+  const variables = await putVariables(context, read, await planVariables(context, read, changes, true));
+  await changeStackRecord(context, read.stack, (record) => {
+    refuseChanged(context, record, read);
+    return { ...record, variables };
+  });
+}
+
 /** The input of `rollbackStack`. */
-export interface RollbackInput extends Consent, Pick<DeployInput, 'stack' | 'prune' | 'basedOn'> {
+export interface RollbackInput extends Consent, DryRun, Pick<DeployInput, 'stack' | 'prune' | 'basedOn'> {
   /** The number of a kept deployment. Default: the last one without a failure before the last change of a service. */
   to?: number | undefined;
   /** The variables of the cluster that get the value of that deployment, or are removed if it had none. All others stay as they are. */
   restoreEnv?: readonly string[] | undefined;
+  /** Instead of `restoreEnv`: all that it uses, and that have changed since. */
+  restoreAllEnv?: boolean | undefined;
 }
 
 /**
@@ -138,7 +158,10 @@ export interface RollbackInput extends Consent, Pick<DeployInput, 'stack' | 'pru
  * the last change was that of a variable, and the input has neither `to` nor `restoreEnv`.
  * @role deployer for stacks, changes
  */
-export async function* rollbackStack(context: RedeployContext, { restoreEnv = [], to, ...input }: RollbackInput): Redeployed {
+export async function* rollbackStack(
+  context: RedeployContext,
+  { restoreAllEnv, restoreEnv: named = [], to, ...input }: RollbackInput,
+): Redeployed {
   const { stack } = input;
   const record = await recordOrEmpty(context, stack);
   const { deployments = [] } = record;
@@ -156,6 +179,7 @@ export async function* rollbackStack(context: RedeployContext, { restoreEnv = []
   const { usedVariables } = await parse(context, 'compose', bundle, { stack, clusterVariables: { ...stored, ...variables } });
   const [then, now] = [new Map(Object.entries(variables)), new Map(Object.entries(stored))];
   const differing = usedVariables.filter((name) => then.get(name) !== now.get(name));
+  const restoreEnv = restoreAllEnv === true ? differing : named;
   if (restoreEnv.some((name) => !differing.includes(name)))
     throw new PhotonError('invalid_argument', `that variable has not changed since deployment ${number}; nothing was written`, {
       next: `Of those that it uses, these have: ${differing.join(', ') || 'none'}. For another deployment, add --to`,
@@ -169,7 +193,7 @@ export async function* rollbackStack(context: RedeployContext, { restoreEnv = []
   const further = isRepeated ? ' again, because the last change was this rollback. For another deployment, add --to' : '';
   yield { type: 'note', message: `stack/${stack} rolls back to deployment ${restored}${further}` };
   if (kept.length > 0) yield { type: 'warning', message: `It keeps the later change of ${listed(kept)} in the cluster. ${toRestore}` };
-  const given: DeployInput = {
+  const given: DeployInput & DryRun = {
     ...input,
     bundle,
     basedOn: input.basedOn ?? deployments[0]?.number,
@@ -178,6 +202,7 @@ export async function* rollbackStack(context: RedeployContext, { restoreEnv = []
     ...(source && !record.source?.git && { source }),
   };
   const written = yield* redeploy(context, content, given, { type: 'rollback', images: imagesAfter(deployments, number) });
-  if (isComplete(written) && isUnchanged(written) && !isRepeated) yield { type: 'warning', message: 'The rollback has changed no service' };
+  if (!input.dryRun && isComplete(written) && isUnchanged(written) && !isRepeated)
+    yield { type: 'warning', message: 'The rollback has changed no service' };
   return written;
 }

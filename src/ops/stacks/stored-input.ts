@@ -4,6 +4,7 @@ import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { listed } from '#model/core/phrases.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { deploymentSecretName } from '#model/secrets/secrets.ts';
@@ -17,7 +18,7 @@ import { scheduleProblems } from '#ops/write/schedule-check.ts';
 import { ownedKinds, Owners } from '#plan/access/owners.ts';
 import { StackScope } from '#plan/access/stack-scope.ts';
 import type { AccessRequest } from '#plan/grants/request.ts';
-import { backupAfter } from '#plan/stacks/deployments.ts';
+import { backupAfter, keepsFiles } from '#plan/stacks/deployments.ts';
 import type { PlannedVariables } from '#plan/stacks/variables.ts';
 import type { PlannedSecret } from './secrets.ts';
 
@@ -27,8 +28,11 @@ export type Basis =
   | { type: 'own' }
   /** A committer, even if an operator approves it. */
   | { type: 'commit' }
-  /** Any deployer, except for the files in `seen`, which a grant may cover. `changed`: the paths whose new content must take effect. */
-  | { type: 'edit'; seen: ComposeBundle['files']; changed: readonly string[] }
+  /**
+   * Any deployer, except for the files in `seen`, which a grant may cover, and the databases of `jobs`. `changed`: the paths whose new
+   * content must take effect. `overrides` replace those of the stack.
+   */
+  | { type: 'edit'; seen: ComposeBundle['files']; changed: readonly string[]; jobs?: readonly string[]; overrides?: Stack['overrides'] }
   /** Any deployer. `images`: as `imagesAfter` returns them. */
   | { type: 'rollback'; images: ReadonlyMap<string, string> };
 
@@ -51,7 +55,7 @@ export function* remarkSettings(
       type: 'warning',
       message: `${name} is stored, but no compose file uses it. To pass it to a service, add ${name} to its environment: photoncloud-ctl stack edit ${stack}`,
     };
-  const last = read.deployments?.find(({ origin }) => origin.type !== 'variables' && origin.type !== 'pull');
+  const last = read.deployments?.find(({ origin }) => !keepsFiles(origin));
   if (type === 'files' && last?.origin.type === 'edit')
     yield {
       type: 'warning',
@@ -95,6 +99,17 @@ export async function refuseBeyondStack(
       next: `${why}, and run stack deploy`,
     });
   }
+}
+
+/** Checks whether the overrides have a host name or a database that its service lacks so far. Any deployer may have written them. */
+export function hasUnappliedOverrides({ overrides = {} }: Stack, present: readonly Service[], desired: readonly Service[]): boolean {
+  return Object.entries(overrides).some(([name, { databases = [], routes = [] }]) => {
+    const service = present.find((one) => one.name === name);
+    const isApplied =
+      routes.every(({ host }) => service?.routes?.some((one) => one.host === host)) &&
+      databases.every((database) => service?.databases?.some((one) => sameJson(one, database)));
+    return !isApplied && desired.some((one) => one.name === name);
+  });
 }
 
 /** Stores the variables of the services that need a grant beside their current ones, so that the operator can read them first. */

@@ -4,7 +4,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { encodeVariables, mostVariables, variablesSecret } from '#model/secrets/secrets.ts';
-import { isVariableName } from '#model/stacks/rules.ts';
+import { isServiceVariable, isVariableName } from '#model/stacks/rules.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
 import { type PlannedVariables, type StoredVariables, variablesAfter } from '#plan/stacks/variables.ts';
@@ -30,7 +30,8 @@ export async function planVariables(
     isChosen,
     isOperator,
   });
-  if (given.some(([name, value]) => !isVariableName(name) || value?.includes('\0')) || Object.keys(planned.values).length > mostVariables)
+  const isName = (name: string): boolean => isVariableName(name) || isServiceVariable(name);
+  if (given.some(([name, value]) => !isName(name) || value?.includes('\0')) || Object.keys(planned.values).length > mostVariables)
     throw new PhotonError('invalid_argument', 'the name or the value of a variable is invalid; nothing was written', {
       expected: `at most ${mostVariables} names of letters, digits and underscores, and values without a null byte`,
     });

@@ -137,6 +137,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run' | 'stack']: Re
     backup: 'operator',
     source: 'deployment',
     variables: 'deployment',
+    overrides: 'deployment',
     deployments: 'deployment',
     revisions: 'deployment',
   },

@@ -27,7 +27,7 @@ export function keptOf(all: readonly Deployment[]): Deployment[] {
 }
 
 /** Checks whether a deployment has the files of the one before it. */
-export const keepsFiles = ({ type }: Deployment['origin']): boolean => type === 'variables' || type === 'pull';
+export const keepsFiles = ({ type }: Deployment['origin']): boolean => type === 'variables' || type === 'overrides' || type === 'pull';
 
 function revisionOrStopped(service: Service): string {
   const { replicas, revision = '' } = requestIn(service);

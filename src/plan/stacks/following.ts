@@ -89,7 +89,16 @@ export const followerOf = (stack: string): string => `git/${stack}`;
 /** Returns the source of a stack after a deployment: paused, if the next commit would undo what a user has deployed. */
 export function sourceAfter({ source, stack }: Stack, { created_at: at, created_by: by, origin: { type } }: Deployment): Stack['source'] {
   const git = source?.git;
-  if (!git || git.paused || type === 'commit' || type === 'variables' || type === 'pull' || by === followerOf(stack)) return source;
+  if (
+    !git ||
+    git.paused ||
+    type === 'commit' ||
+    type === 'variables' ||
+    type === 'overrides' ||
+    type === 'pull' ||
+    by === followerOf(stack)
+  )
+    return source;
   return { ...source, git: { ...git, paused: { by, at, cause: type } } };
 }
 

@@ -1,9 +1,12 @@
 // Edits the files of a deployment. They can be pasted, chosen or dropped.
 import { useMutation } from '@tanstack/react-query';
-import { useRef, useState } from 'react';
-import { Failure } from '#dashboard/ui/layout.tsx';
+import { lazy, Suspense, useRef, useState } from 'react';
+import { Failure, Loading } from '#dashboard/ui/layout.tsx';
+import { type DryRun, findingsOf } from '#dashboard/ui/review.tsx';
 import { type ComposeFile, readFile, withFile } from './files.ts';
 import { QuietButton } from '#dashboard/ui/text.tsx';
+
+const Code = lazy(() => import('#dashboard/ui/code.tsx'));
 
 const example = `# Paste a compose file, or
 # drop it here with its .env
@@ -12,7 +15,13 @@ services:
     image: nginx
     ports: ["8080:80"]`;
 
-export function Editor({ files, onChange }: { files: readonly ComposeFile[]; onChange: (files: ComposeFile[]) => void }) {
+interface EditorProps {
+  files: readonly ComposeFile[];
+  dryRun: DryRun | undefined;
+  onChange: (files: ComposeFile[]) => void;
+}
+
+export function Editor({ files, dryRun, onChange }: EditorProps) {
   const [selected, select] = useState(0);
   const [isTarget, setTarget] = useState(false);
   const adding = useMutation({
@@ -67,36 +76,19 @@ export function Editor({ files, onChange }: { files: readonly ComposeFile[]; onC
             <QuietButton onClick={remove}>Remove</QuietButton>
           </div>
         )}
-        <Code file={file} isCompose={selected === 0} onChange={(text) => edit({ text })} />
+        <Suspense fallback={<Loading />}>
+          <Code
+            key={selected}
+            label={selected === 0 ? 'Compose file' : `Content of file ${selected + 1}`}
+            example={selected === 0 ? example : ''}
+            text={file.text}
+            findings={findingsOf(dryRun, file.path)}
+            onChange={(text) => edit({ text })}
+          />
+        </Suspense>
       </div>
       {adding.error && <Failure error={adding.error} />}
     </>
-  );
-}
-
-/** With line numbers, which the findings name. */
-function Code({ file, isCompose, onChange }: { file: ComposeFile; isCompose: boolean; onChange: (text: string) => void }) {
-  const numbers = useRef<HTMLPreElement>(null);
-  return (
-    <div className="code">
-      <pre ref={numbers} aria-hidden="true">
-        {file.text
-          .split('\n')
-          .map((_, at) => at + 1)
-          .join('\n')}
-      </pre>
-      <textarea
-        aria-label={isCompose ? 'Compose file' : `Content of ${file.path}`}
-        placeholder={isCompose ? example : undefined}
-        wrap="off"
-        onScroll={({ currentTarget }) => numbers.current?.scrollTo(0, currentTarget.scrollTop)}
-        spellCheck={false}
-        autoCapitalize="off"
-        autoComplete="off"
-        value={file.text}
-        onChange={({ target }) => onChange(target.value)}
-      />
-    </div>
   );
 }
 

@@ -9,7 +9,7 @@ export interface ComposeFile {
 
 type Bundle = InputOf<'deployStack'>['bundle'];
 
-export const directory = '/uploaded';
+const directory = '/uploaded';
 const largestBytes = 262_144;
 
 const isOverride = (path: string): boolean => /\.override\.ya?ml$/.test(path);
@@ -26,9 +26,12 @@ export function bundleOf(files: readonly ComposeFile[]): Bundle {
   return { names, directory, env_files: [], profiles: [], variables: {}, files: found };
 }
 
+/** Checks whether a text has records, as YAML or JSON. */
+export const isManifest = (text: string): boolean => /^kind: |^\s*\{?\s*"kind":/m.test(text) && !/^services:/m.test(text);
+
 /** Replaces the file with the same path. A compose file replaces the first one. */
 export function withFile(files: readonly ComposeFile[], added: ComposeFile): ComposeFile[] {
-  const isFirstYaml = files[0]?.text === '' && /\.ya?ml$/.test(added.path) && !isOverride(added.path);
+  const isFirstYaml = files[0]?.text === '' && /\.(ya?ml|json)$/.test(added.path) && !isOverride(added.path);
   const isCompose = isFirstYaml || /^(docker-)?compose\.ya?ml$/.test(added.path);
   const at = isCompose ? 0 : files.findIndex(({ path }) => path === added.path);
   return at < 0 ? [...files, added] : files.with(at, added);

@@ -1,14 +1,16 @@
 // Follows a deployment until its services are ready, or one fails.
 import { useQuery } from '@tanstack/react-query';
-import { useState } from 'react';
+import { type ReactNode, useRef, useState } from 'react';
 import { Link } from 'wouter';
 import { call } from '#dashboard/api/client.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
 import type { ProgressOf, ResultOf } from '#dashboard/api/types.ts';
+import { Urls } from '#dashboard/pages/subjects.tsx';
 import { Failure, Loading, Notice, Page } from '#dashboard/ui/layout.tsx';
+import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
 import { Sentence, Status, wordsOf } from '#dashboard/ui/text.tsx';
-import { Findings, type StackEvent } from './review.tsx';
 
-export interface Deployment {
+interface Deployment {
   stack: string;
   deployed: ResultOf<'deployStack'>;
   events: readonly StackEvent[];
@@ -25,7 +27,27 @@ const outcomes = {
   interrupted: ['busy', 'Deploying'],
 } as const;
 
-export function Progress({ deployment: { stack, deployed, events }, onEdit }: { deployment: Deployment; onEdit: () => void }) {
+/** Returns the callbacks of an `Action` that deploys a stack, and after it the page that follows the deployment. */
+export function useProgress(stack: string, backLabel?: string) {
+  const [deployment, setDeployment] = useState<Deployment>();
+  const events = useRef<StackEvent[]>([]);
+  const back = backLabel && (
+    <button type="button" onClick={() => setDeployment(undefined)}>
+      {backLabel}
+    </button>
+  );
+  return {
+    page: deployment && <Progress deployment={deployment} back={back} />,
+    callbacks: {
+      onOpen: () => (events.current = []),
+      onProgress: (event: StackEvent) => events.current.push(event),
+      onDone: (deployed: Deployment['deployed']) => setDeployment({ stack, deployed, events: events.current }),
+    },
+  };
+}
+
+function Progress({ deployment: { stack, deployed, events }, back }: { deployment: Deployment; back: ReactNode }) {
+  const { data: urls } = useOperation('stackUrls', { stack }, { watch: ['service'] });
   const [rows, setRows] = useState<Rows>();
   const onProgress = (event: ProgressOf<'waitDeployed'>) => event.type === 'progress' && setRows(event.rows);
   // A query, so that the wait starts again after a reconnection.
@@ -39,9 +61,7 @@ export function Progress({ deployment: { stack, deployed, events }, onEdit }: { 
   const hasPage = (name: string): boolean => deployed.some(({ id, kind }) => kind === 'service' && id === name);
   const actions = (
     <>
-      <button type="button" onClick={onEdit}>
-        Edit the files
-      </button>
+      {back}
       <Link href={`/stacks/${stack}`} className="button primary" autoFocus>
         Open the stack
       </Link>
@@ -55,7 +75,7 @@ export function Progress({ deployment: { stack, deployed, events }, onEdit }: { 
           <Status tone={tone}>{label}</Status>
         </span>
       }
-      summary={!result && 'The change is written. It continues if you leave this page.'}
+      summary={result ? <Urls urls={urls} /> : 'The change is written. It continues if you leave this page.'}
       actions={actions}
     >
       {error && <Failure error={error} />}

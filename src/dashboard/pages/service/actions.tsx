@@ -1,6 +1,6 @@
 // What a person can do to a service.
 import { useState } from 'react';
-import { useLocation } from 'wouter';
+import { Link, useLocation } from 'wouter';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change, Difference } from '#dashboard/ui/changes.tsx';
@@ -109,6 +109,13 @@ export function RollBack({ service: { name, stack }, to, ...events }: RollBackPr
       changes={updateOf(name, back)}
       command={ctl('rollout', 'undo', name, '--to-revision', number)}
       {...events}
-    />
+    >
+      {stack !== undefined && (
+        <p className="muted">
+          The next deployment of its stack undoes this. To restore the files and variables too, roll back one of the{' '}
+          <Link href={`/stacks/${stack}/deployments`}>stack's deployments</Link>.
+        </p>
+      )}
+    </Action>
   );
 }

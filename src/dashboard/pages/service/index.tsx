@@ -3,7 +3,7 @@ import { type ComponentType, lazy, Suspense } from 'react';
 import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { History } from '#dashboard/pages/events.tsx';
-import { serviceOf, ServiceStatus, withProblems } from '#dashboard/pages/subjects.tsx';
+import { serviceOf, ServiceStatus, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
 import { Logs } from './logs.tsx';
@@ -20,6 +20,7 @@ const hasShell: typeof rollsOut = ({ run }) => run !== undefined && run.unit ===
 const tabs: readonly { path: string; label: string; content: ComponentType<OfService>; isFor?: typeof rollsOut }[] = [
   { path: '', label: 'Summary', content: Summary },
   { path: '/logs', label: 'Logs', content: Logs },
+  { path: '/settings', label: 'Settings', content: lazy(() => import('./settings.tsx')) },
   { path: '/revisions', label: 'Revisions', content: Revisions, isFor: rollsOut },
   { path: '/events', label: 'Events', content: ServiceEvents },
   { path: '/terminal', label: 'Terminal', content: Terminal, isFor: hasShell },
@@ -39,7 +40,14 @@ export function Service() {
       title={name}
       parents={[{ label: 'Overview', href: '/' }, ...stack]}
       status={state && <ServiceStatus service={state} />}
-      summary={state && <span className="clipped">{state.image}</span>}
+      summary={
+        state && (
+          <>
+            <span className="clipped">{state.image}</span>
+            <Urls urls={state.urls} />
+          </>
+        )
+      }
       actions={service && rollsOut(service) && <ServiceActions service={service} />}
     >
       {error && <Failure error={error} />}

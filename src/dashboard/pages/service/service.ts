@@ -1,4 +1,4 @@
-import type { Watched } from '#dashboard/api/queries.ts';
+import { useOperation, type Watched } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 
 export interface OfService {
@@ -7,6 +7,16 @@ export interface OfService {
 
 export function rollsOut({ kind, run }: OfService['service']): boolean {
   return kind !== 'Job' && run !== undefined;
+}
+
+/** Returns the record of a service's stack, if it has one. */
+export function useStackOf({ stack }: OfService['service']): RecordOf<'stack'> | undefined {
+  const { data } = useOperation(
+    'listRecords',
+    { kind: 'stack', ids: [stack ?? ''] },
+    { watch: [`stack/${stack}`], enabled: stack !== undefined },
+  );
+  return data?.find(({ valid }) => valid)?.record as RecordOf<'stack'> | undefined;
 }
 
 /** What the state of a service depends on. */

@@ -1,15 +1,16 @@
-// The first tab of a service: its rollout, instances and routes.
+// The first tab of a service: its rollout, instances and domains.
 import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
-import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Recent } from '#dashboard/pages/events.tsx';
 import { InstanceStatus, instanceTones, useIsSilent } from '#dashboard/pages/subjects.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
-import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Pause } from './actions.tsx';
 import { Canary } from './canary.tsx';
+import { Domains } from './domains.tsx';
 import { type OfService, rollsOut } from './service.ts';
 
 type Instance = RecordOf<'instance'>;
@@ -58,7 +59,7 @@ export function Summary({ service }: OfService) {
           ]}
         />
       </Section>
-      {service.routes && service.routes.length > 0 && <Routes service={service} />}
+      {service.kind !== 'Job' && <Domains service={service} />}
       <Suspense>{service.run && <Usage service={service} />}</Suspense>
     </>
   );
@@ -105,40 +106,5 @@ function Rollout({ service, instances, nameOf }: OfService & { instances: readon
       {progress}
       {canary && <Canary service={service} revision={revision} previous={from} nameOf={nameOf} />}
     </>
-  );
-}
-
-const certificateTones = { valid: 'good', pending: 'busy', expired: 'bad', failed: 'bad', http_only: 'warn', unknown: 'idle' } as const;
-
-function Routes({ service: { routes = [] } }: OfService) {
-  const { data: certificates } = useOperation('listHostCertificates', {}, { watch: ['ingress', 'tls-report', 'liveness'] });
-  const rows = routes.map((route) => {
-    const own = certificates?.filter(({ host }) => host === route.host) ?? [];
-    const address =
-      route.listen === undefined ? `${route.host ?? '*'}${route.path ?? ''}` : `${route.protocol ?? 'tcp'} port ${route.listen}`;
-    return { route, address, certificate: own.find(({ state }) => state !== 'valid') ?? own[0] };
-  });
-  return (
-    <Section title="Routes">
-      <Table
-        label="routes"
-        rows={rows}
-        keyOf={({ address }) => address}
-        columns={[
-          { title: 'Route', cell: ({ address }) => <strong>{address}</strong> },
-          {
-            title: 'Certificate',
-            cell: ({ certificate: one }) =>
-              one ? (
-                <Status tone={certificateTones[one.state]}>{wordsOf(one.state.replace('http', 'HTTP'))}</Status>
-              ) : (
-                <span className="muted">{certificates ? 'None' : '–'}</span>
-              ),
-          },
-          { title: 'Source', kind: 'detail', cell: ({ certificate }) => <span className="muted">{certificate?.tls ?? '–'}</span> },
-          { title: 'Expires', kind: 'number', cell: ({ certificate }) => <Time at={certificate?.expires_at} /> },
-        ]}
-      />
-    </Section>
   );
 }

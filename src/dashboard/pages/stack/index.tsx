@@ -1,9 +1,9 @@
 // A stack: its problems, then its tabs.
-import { type ComponentType, Suspense } from 'react';
+import { type ComponentType, lazy, Suspense } from 'react';
 import { Link, useLocation, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { History } from '#dashboard/pages/events.tsx';
-import { byUrgency, Problems, serviceKinds, ServiceStatus, type ServiceSummary, withProblems } from '#dashboard/pages/subjects.tsx';
+import { byUrgency, Problems, serviceKinds, ServiceStatus, type ServiceSummary, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { count, ctl } from '#dashboard/ui/text.tsx';
@@ -12,7 +12,9 @@ import { Summary } from './summary.tsx';
 
 const tabs: readonly { path: string; label: string; content: ComponentType<OfStack> }[] = [
   { path: '', label: 'Summary', content: Summary },
-  // Further tabs
+  { path: '/deployments', label: 'Deployments', content: lazy(() => import('./deployments.tsx')) },
+  { path: '/variables', label: 'Variables', content: lazy(() => import('./variables.tsx')) },
+  { path: '/edit', label: 'Files', content: lazy(() => import('./edit.tsx')) },
   { path: '/events', label: 'Events', content: ({ stack }) => <History subject={`stack/${stack}`} /> },
 ];
 
@@ -44,7 +46,13 @@ export function Stack() {
       title={stack}
       parents={[{ label: 'Overview', href: '/' }]}
       status={worst && <ServiceStatus service={worst} />}
-      summary={worst && `Stack of ${count(all.length, 'service')}`}
+      summary={
+        worst && (
+          <>
+            Stack of {count(all.length, 'service')} <Urls urls={all.flatMap(({ urls = [] }) => urls)} />
+          </>
+        )
+      }
       actions={(worst || record) && <StackActions stack={stack} services={all} />}
     >
       {error && <Failure error={error} />}

@@ -1,4 +1,4 @@
-// The first tab of a stack: its services, and the calls between them.
+// The first tab of a stack: its source, its services, and the calls between them.
 import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
@@ -11,14 +11,20 @@ import { type Call, securityOf } from './calls.ts';
 import type { OfStack } from './stack.ts';
 
 const CallMap = lazy(() => import('./call-map.tsx'));
+const Source = lazy(() => import('./source.tsx'));
 
 /** The layout of more takes seconds, and is no longer readable. */
 const mostOnMap = 60;
 
-export function Summary({ stack, services }: OfStack) {
+export function Summary({ stack, services, record }: OfStack) {
   const calls = useOperation('listCalls', { stack }, { watch: ['service', 'policy', 'calls', 'cluster', 'instance'] });
   return (
     <>
+      {record?.source && (
+        <Suspense fallback={<Loading />}>
+          <Source record={record} />
+        </Suspense>
+      )}
       <Section title="Services">
         <ServiceTable services={services} first={50} />
       </Section>

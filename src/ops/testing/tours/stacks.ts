@@ -54,6 +54,9 @@ export const tour: Tour = async (ops, cluster) => {
   assert.equal((await ops.exportStack(context, { stack })).files.length, 2);
   assert.equal((await collect(ops.rollbackStack(context, { stack, to: 1 }))).result[0]?.action, 'updated');
   assert.equal((await ops.stackHistory(context, { stack })).length, 4);
+  await collect(ops.changeService(context, { service: 'shop-db', domains: { 'db.example.org': { port: 80 } }, dryRun: true }));
+  const resolveHost = () => Promise.resolve([]);
+  assert.equal((await ops.checkDomain({ ...context, resolveHost }, { host: 'db.example.org' })).state, 'unknown');
   assert.equal((await collect(ops.deleteStack(context, { stack, force: true }))).result[0]?.action, 'deleted');
   assert.deepEqual(await ops.listStacks(context), []);
 

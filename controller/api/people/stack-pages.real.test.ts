@@ -1,0 +1,225 @@
+// The dashboard's pages for stacks and services, in Chromium against the API. No controller or agent acts, and the builder is simulated.
+import assert from 'node:assert/strict';
+import { createSocket } from 'node:dgram';
+import dns from 'node:dns/promises';
+import { once } from 'node:events';
+import { after, afterEach, before, mock, test } from 'node:test';
+import packet from 'dns-packet';
+import type { Page } from 'playwright-core';
+import { ClusterAgents } from '#api/cluster-agents.ts';
+import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import type { Service, Stack } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { builderRole } from '#model/stacks/git.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { MemoryGit } from '#ops/testing/git.ts';
+import { catalogFiles } from '#ops/testing/templates.ts';
+import type { RoleBinding } from '#plan/access/person.ts';
+import { startTestApi, type TestApi } from './testing/api.ts';
+import { linkOf } from './testing/logins.ts';
+
+let api: TestApi;
+let browser: Browser;
+let page: Page;
+const git = new MemoryGit();
+const nameServer = createSocket('udp4');
+
+async function logIn(...roles: RoleBinding[]): Promise<Page> {
+  return browser.open(`${api.url()}/login#${await linkOf(api, { headers: await api.token(roles, roles[0]?.role) })}`);
+}
+
+before(async () => {
+  api = await startTestApi();
+  await api.put(keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', api_port: 9102, roles: [builderRole, 'ingress'] });
+  const ids = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'n1', boot_id: 'boot', version: '1' };
+  await api.put(keyOf('demo', 'liveness', 'n1'), ids);
+  const agents = await new MemoryAgents({ n1: { git, buildLog: ['STEP 1/1'] } }).openAgents();
+  for (const name of ['git', 'builds', 'findData', 'findContainers', 'hasProject', 'sendArchive', 'externalNetworks'] as const)
+    mock.method(ClusterAgents.prototype, name, agents[name].bind(agents));
+  nameServer.on('message', (message, { address, port }) => {
+    const { id, questions = [] } = packet.decode(message);
+    const known = questions.filter(({ name, type }) => name === 'shop.example.org' && type === 'A');
+    const answers = known.map(({ name }) => ({ type: 'A', name, data: '10.0.0.1' }) as const);
+    nameServer.send(packet.encode({ type: 'response', id, flags: packet.RECURSION_AVAILABLE, questions, answers }), port, address);
+  });
+  await once(nameServer.bind(0, '127.0.0.1'), 'listening');
+  dns.setServers([`127.0.0.1:${nameServer.address().port}`]);
+  browser = await startBrowser();
+  page = await logIn({ role: 'operator' });
+});
+
+afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
+
+after(async () => {
+  await browser.close();
+  await api.close();
+  nameServer.close();
+});
+
+const visit = (path: string, on = page) => on.goto(api.url() + path);
+const button = (name: string) => page.getByRole('button', { name, exact: true }).first();
+const field = (name: string) => page.getByLabel(name, { exact: true });
+const dialog = () => page.getByRole('dialog');
+const stored = async <T>(kind: 'service' | 'stack', name: string) =>
+  JSON.parse((await api.store.get(keyOf('demo', kind, name))).kv?.value ?? '{}') as Partial<T>;
+const compose = (tag: number, more = '') =>
+  `services:\n  web:\n    image: localhost/web:${tag}\n    expose: [8080]\n    environment: { MODE: demo }\n${more}`;
+const look = async (_name: string) => checkAccessible(page);
+
+async function confirm(label: string): Promise<void> {
+  await dialog().getByRole('button', { name: label, exact: true }).click();
+  await dialog().waitFor({ state: 'detached' });
+}
+
+test('the editor marks a refused key at its line, and a file is deployed', async () => {
+  await visit('/deploy?stack=shop');
+  await field('Compose file').fill(compose(1, '    no_such_key: 1'));
+  assert.equal(await page.locator('.cm-line:has(.cm-lintRange-error)').innerText(), '    no_such_key: 1');
+  await look('file');
+  await field('Compose file').fill(compose(1));
+  await button('Deploy').click();
+  await confirm('Deploy');
+  await page.getByRole('link', { name: 'Open the stack' }).click();
+  await page.getByRole('link', { name: 'shop-web' }).first().waitFor();
+});
+
+test('a service gets a domain after the check of its DNS, and its URL is on the overview', async () => {
+  await visit('/services/shop-web');
+  await button('Add a domain').click();
+  await field('Host name').fill('typo.example.org');
+  await dialog().getByText('Add a DNS record that points to 10.0.0.1').waitFor();
+  await field('Host name').fill('https://shop.example.org/');
+  await dialog().getByText('DNS points here').waitFor();
+  await dialog().getByText('"host":"shop.example.org"').waitFor();
+  await look('domain');
+  assert.equal((await stored<Service>('service', 'shop-web')).routes, undefined);
+  await confirm('Add a domain');
+  await page.getByRole('listitem', { name: 'shop.example.org' }).getByText('No certificate yet').waitFor();
+  await look('service');
+  await visit('/');
+  await page.getByRole('link', { name: 'https://shop.example.org', exact: true }).waitFor();
+  await look('overview');
+});
+
+test('a changed variable is undone by a rollback', async () => {
+  const hasValue = async (value: string): Promise<void> => {
+    await button('Show the values').click();
+    await page.getByRole('row', { name: `MODE ${value}` }).waitFor();
+  };
+  await visit('/services/shop-web/settings');
+  await button('Change').click();
+  await field('Value').fill('broken');
+  await dialog().getByText('service/shop-web').waitFor();
+  await look('variable');
+  await confirm('Change');
+  await page.getByText('Set here').waitFor();
+  await hasValue('broken');
+  await look('settings');
+  await visit('/stacks/shop/variables');
+  await page.getByText('shop-web:MODE').waitFor();
+  await look('variables');
+  await page.getByRole('link', { name: 'Deployments' }).click();
+  await page.getByRole('listitem', { name: 'Deployment 2' }).getByRole('button', { name: 'Roll back' }).click();
+  await dialog().getByText('service/shop-web').waitFor();
+  await look('rollback');
+  await confirm('Roll back');
+  await page.getByText('Rollback to deployment 2').waitFor();
+  await page.getByRole('listitem', { name: 'Deployment 1' }).getByRole('button', { name: 'Changes' }).click();
+  await page.getByText('+services:').waitFor();
+  await look('deployments');
+  await visit('/services/shop-web/settings');
+  await hasValue('demo');
+});
+
+test("an edit outlasts other tabs and a colleague's deployment, which it replaces only after the user has seen it", async () => {
+  await visit('/stacks/shop/edit');
+  await field('Content of compose.yaml').fill(compose(2));
+  await page.getByRole('link', { name: 'Variables' }).click();
+  const edit = { stack: 'shop', basedOn: 4, file: 'compose.yaml', text: compose(3) };
+  assert.equal((await api.call('editStack', edit, { headers: await api.token([{ role: 'deployer' }]) })).status, 200);
+  await page.getByRole('link', { name: 'Files' }).click();
+  await page.getByText('+    image: localhost/web:3').waitFor();
+  assert.ok(await button('Deploy').isDisabled());
+  await look('conflict');
+  await button('Continue with my text').click();
+  await button('Deploy').click();
+  await confirm('Deploy');
+  await page.getByText('This is the file of deployment 6').waitFor();
+  assert.partialDeepStrictEqual(await stored('service', 'shop-web'), {
+    run: { image: 'localhost/web:2' },
+    routes: [{ host: 'shop.example.org' }],
+  });
+});
+
+test('a viewer is offered no change and gets no file, and a deployer of another stack sees nothing', async () => {
+  const viewer = await logIn({ role: 'viewer' });
+  await visit('/stacks/shop/edit', viewer);
+  await viewer.getByText(/needs the role deployer/).waitFor();
+  await visit('/services/shop-web/settings', viewer);
+  await viewer.getByRole('row', { name: 'MODE hidden' }).waitFor();
+  assert.equal(await viewer.getByRole('main').getByRole('button').count(), 0);
+  const headers = await api.token([{ role: 'deployer', stack: 'other' }]);
+  assert.equal((await api.call('changeService', { service: 'shop-web', variables: { MODE: 'x' } }, { headers })).status, 404);
+});
+
+test('Apply takes all chosen files', async () => {
+  await visit('/deploy');
+  const fileOf = (name: string) => {
+    const text = JSON.stringify({ kind: 'Service', name: name.split('.')[0], run: { image: 'localhost/app' } });
+    return { name, mimeType: 'text/plain', buffer: Buffer.from(text) };
+  };
+  await page.locator('input[type=file]').setInputFiles(['one.json', 'two.yaml'].map(fileOf));
+  await button('Apply').click();
+  await confirm('Apply');
+  for (const name of ['one', 'two']) assert.equal((await stored<Service>('service', name)).name, name);
+});
+
+test('a catalogue is added, and its app is installed with a host name and updated', async () => {
+  const url = 'https://git.example.org/ada/apps.git';
+  git.push(url, catalogFiles({ image: 'localhost/notes:1' }));
+  await visit('/deploy?from=catalog');
+  await button('Add a catalogue').click();
+  await field('Repository').fill(url);
+  await confirm('Add a catalogue');
+  await page.getByText('Keeps short texts').waitFor();
+  await look('catalog');
+  await page.getByRole('link', { name: 'notes' }).click();
+  await page.getByText('Harbour Licence').waitFor();
+  await field('Host name').fill('notes.local');
+  await look('app');
+  await button('Install').click();
+  await confirm('Install');
+  await page.getByRole('link', { name: 'Open the stack' }).click();
+  await button('Update').click();
+  await field('Host name').fill('wiki.local');
+  await confirm('Update');
+  await page.getByRole('link', { name: 'http://wiki.local' }).first().waitFor();
+  await look('app-stack');
+});
+
+test('a repository is connected with its deploy key and a variable, shows its build, and is paused', async () => {
+  const url = 'git@git.example.org:ada/blog.git';
+  await visit('/deploy?from=repository');
+  await field('Stack').fill('blog');
+  await field('Repository').fill(url);
+  await button('Add a variable').click();
+  await field('Variable 1').fill('TOKEN');
+  await field('Value 1').fill('hunter2');
+  await look('repository');
+  await button('Deploy').click();
+  await dialog().getByRole('button', { name: 'Deploy', exact: true }).click();
+  await page.getByRole('group', { name: 'Deploy key' }).getByText('ssh-ed25519').waitFor();
+  await look('key');
+  const commit = git.push(url, { 'compose.yaml': compose(1) });
+  await dialog().getByRole('button', { name: 'Deploy', exact: true }).click();
+  await page.getByRole('link', { name: 'Follow the deployment' }).click();
+  const { source, variables } = await stored<Stack>('stack', 'blog');
+  assert.deepEqual(variables?.names, ['TOKEN']);
+  const attempt = { commit, request: source?.git?.request, since: '2026-12-01T00:00:00Z', state: 'building', has_build_log: true };
+  await api.put(keyOf('demo', 'stack-status', 'blog'), { stack: 'blog', attempt });
+  await page.getByRole('group', { name: 'Build log' }).getByText('STEP 1/1').waitFor();
+  await look('source');
+  await button('Pause').click();
+  await confirm('Pause');
+  await button('Resume').waitFor();
+});

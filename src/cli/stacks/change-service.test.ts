@@ -1,0 +1,137 @@
+// Changes of one service, with a real vault in a simulated store.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { expect, run } from '#cli/testing/people.ts';
+import { stackProject } from '#cli/testing/stack-project.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { changeStackRecord } from '#ops/stacks/record.ts';
+import { readRecord } from '#ops/store/read.ts';
+import { collect, putAs } from '#ops/testing/context.ts';
+
+const files = (tag = 1, keys = 'expose: [8080]') => ({
+  'compose.yaml': `services:
+  web: { image: "localhost/web:${tag}", environment: { MODE: demo, URL: none }, ${keys} }
+  worker: { image: localhost/worker, env_file: .env }`,
+  '.env': 'SHARED=1',
+});
+
+test('a variable of one service replaces that of the files, reaches no other service, and outlasts deployments and rollbacks', async (t) => {
+  const { context, deploy, root, stack } = await stackProject(t);
+  await deploy(files());
+  await expect(run(context, ['env', 'set', 'shop-web', 'MODE=hunter2']), 2, /must not be an argument/);
+  await expect(run(context, ['env', 'set', 'shop-web', 'MODE'], { input: 'hunter2\n' }), 0);
+  assert.doesNotMatch(JSON.stringify(await context.store.list('')), /hunter2/);
+  await deploy(files(2));
+  await expect(stack(['rollback', '--to', '1']), 0, /keeps the later change of shop-web:MODE/);
+  await expect(stack(['env']), 0, /^# shop-web\nMODE=hunter2\nURL=none\n# shop-worker\nSHARED=1\n$/);
+  await expect(stack(['export', join(root, 'out')]), 0, /lacks the variable shop-web:MODE/);
+  assert.equal(readFileSync(join(root, 'out/.env'), 'utf8'), 'SHARED=1');
+  await expect(run(context, ['env', 'unset', 'shop-web', 'URL']), 2, /variable URL was not added in the cluster.*stack edit shop/s);
+  await expect(stack(['rollback', '--to', '1', '--restore-all-env']), 0);
+  await expect(stack(['env', 'web']), 0, /MODE=demo/);
+});
+
+test('a domain outlasts deployments, does not pause a repository, and goes with domain remove or with the stack', async (t) => {
+  const { context, deploy, record, service, stack } = await stackProject(t);
+  const domain = (...args: string[]) => run(context, ['domain', ...args]);
+  await deploy(files(1, 'expose: [8080, 9090]'));
+  await expect(domain('add', 'shop-web', 'https://shop.example.org'), 2, /not a host name/);
+  await expect(domain('add', 'shop-web', 'shop.example.org'), 2, /has the ports 8080, 9090/);
+  assert.equal((await record())?.overrides, undefined);
+  await expect(domain('add', 'shop-web', 'Shop.example.org', '--port', '9090'), 0, /no node has the role ingress/);
+  await expect(domain('add', 'shop-web', 'shop.example.org'), 2, /has the domain shop.example.org already/);
+  await deploy(files(2, 'expose: [8080, 9090]'));
+  const git = { url: 'https://git.example.org/shop.git', ref: 'main', request: 'a' };
+  await changeStackRecord(context, 'shop', (one) => ({ ...one, source: { git } }));
+  await expect(domain('add', 'shop-web', 'www.example.org'), 0);
+  assert.deepEqual((await record())?.source, { git });
+  await expect(domain('remove', 'shop-web', 'shop.example.org'), 0);
+  assert.deepEqual((await service()).routes, [{ host: 'www.example.org', port: 9090 }]);
+  assert.deepEqual((await context.ops.listServices({ service: 'shop-web' }))[0]?.urls, ['https://www.example.org']);
+  await expect(stack(['history']), 0, /domain www.example.org +web\n/);
+  await expect(stack(['delete', '--force']), 0);
+  await deploy(files());
+  assert.equal((await service()).routes, undefined);
+});
+
+test('a domain beside a protected one is named as open, and one of the files is not removed', async (t) => {
+  const { context, deploy } = await stackProject(t);
+  await deploy(files(1, 'expose: [8080], x-photoncloud: { routes: [{ host: a.example.org, allow: [10.0.0.0/8] }] }'));
+  await expect(run(context, ['domain', 'add', 'shop-web', 'b.example.org']), 0, /b.example.org is open to every client/);
+  await expect(run(context, ['domain', 'remove', 'shop-web', 'a.example.org']), 2, /was not added in the cluster/);
+});
+
+test("overrides that a deployer has planted take neither a host name nor a database with an operator's deployment", async (t) => {
+  const { context, deploy, file, stack } = await stackProject(t);
+  await deploy(files());
+  await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
+  const bank = { name: 'bank', protocol: 'http', ports: { http: 80 }, routes: [{ host: 'bank.example.org' }] };
+  await putAs(context, keyOf('demo', 'service', 'bank'), bank);
+  for (const planted of [{ routes: bank.routes }, { databases: [{ server: 'main', env: 'URL' }] }]) {
+    await changeStackRecord(context, 'shop', (one) => ({ ...one, overrides: { 'shop-web': planted } }));
+    await expect(stack(['deploy', '-f', file]), 2, /in use outside its stack|has no stack/);
+  }
+});
+
+test('a database replaces the variable of the files, outlasts deployments, and can be taken away', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  await deploy(files());
+  await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
+  await collect(context.ops.changeService({ service: 'shop-web', databases: { URL: { server: 'main' } } }));
+  await deploy(files(2));
+  assert.ok((await service()).run?.secrets?.some(({ env }) => env === 'URL'));
+  assert.doesNotMatch(await expect(stack(['env', 'web']), 0), /URL=/);
+  await expect(run(context, ['env', 'set', 'shop-web', 'URL'], { input: 'other' }), 2, /comes from the secret/);
+  await collect(context.ops.changeService({ service: 'shop-web', databases: { URL: null } }));
+  await expect(stack(['env', 'web']), 0, /URL=none/);
+});
+
+test('a service without compose files gets each change in its record, and loses it again', async (t) => {
+  const { context } = await stackProject(t);
+  const record = { name: 'api', protocol: 'http', ports: { http: 80 }, run: { image: 'localhost/api', env: { MODE: 'demo' } } };
+  await putAs(context, keyOf('demo', 'service', 'api'), record);
+  await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
+  await expect(run(context, ['env', 'set', 'api', 'log.level'], { input: 'debug' }), 0, /Every viewer can read/);
+  await expect(run(context, ['domain', 'add', 'api', 'api.example.org', '--port', '80']), 0);
+  await collect(context.ops.changeService({ service: 'api', databases: { URL: { server: 'main' } } }));
+  const changed = await readRecord(context, 'service', ['api']);
+  assert.partialDeepStrictEqual(changed, { run: { env: { MODE: 'demo', 'log.level': 'debug' }, secrets: [{ env: 'URL' }] } });
+  assert.deepEqual(changed?.routes, [{ host: 'api.example.org' }]);
+  await expect(run(context, ['env', 'unset', 'api', 'OTHER']), 2, /does not have the variable OTHER/);
+  const removal = { variables: { 'log.level': null }, domains: { 'api.example.org': null }, databases: { URL: null } };
+  await collect(context.ops.changeService({ service: 'api', ...removal }));
+  assert.deepEqual(await readRecord(context, 'service', ['api']), record);
+});
+
+test('a dry run of a change, an edit, a variable or a rollback shows the change, and writes no record', async (t) => {
+  const { context, deploy, record, service } = await stackProject(t);
+  await deploy(files());
+  await deploy(files(2));
+  const [{ ops }, stack, dryRun, before] = [context, 'shop', true, [await record(), await service()]];
+  for (const running of [
+    ops.changeService({ service: 'shop-web', variables: { MODE: 'other' }, domains: { 'shop.example.org': {} }, dryRun }),
+    ops.editStack({ stack, basedOn: 2, file: 'compose.yaml', text: files(3)['compose.yaml'], dryRun }),
+    ops.setStackVariables({ stack, setVariables: { SHARED: '2' }, dryRun }),
+    ops.rollbackStack({ stack, to: 1, dryRun }),
+  ]) {
+    const last = (await collect(running)).events.at(-1);
+    assert.ok(last?.type === 'preview' && last.preview.changes.some(({ action }) => action === 'update'), JSON.stringify(last));
+  }
+  await collect(ops.setStackVariables({ stack: 'new', setVariables: { A: '1' }, dryRun }));
+  assert.deepEqual([await record(), await service(), await readRecord(context, 'stack', ['new'])], [...before, undefined]);
+});
+
+test('domain check compares the DNS with the ingress nodes, and reports a private name as a missing one', async (t) => {
+  const { context } = await stackProject(t);
+  await putAs(context, keyOf('demo', 'node', 'a'), { node_id: 'a', ip: '10.0.0.1', roles: ['ingress'] });
+  const check = (found: string[] | undefined, host = 'a.example.org') =>
+    run({ ...context, resolveHost: () => Promise.resolve(found) }, ['domain', 'check', host]);
+  await expect(check(['10.0.0.1']), 0, /resolves to 10.0.0.1/);
+  await expect(check(['10.0.0.1', '2a00::1']), 1, /resolves to 2a00::1, not to an ingress node/);
+  await expect(check(undefined), 1, /could not look up/);
+  await expect(check(undefined, 'shop.local'), 0, /needs no DNS record/);
+  const missing = await expect(check([]), 1, /Add a DNS record that points to 10.0.0.1/);
+  assert.equal(await expect(check(['10.0.0.2', '172.20.0.1', '100.100.1.1', '127.0.0.1', '169.254.169.254', 'fd00::1']), 1), missing);
+});

@@ -1,0 +1,58 @@
+// env set|unset and domain add|remove|check: change one service so that later deployments of its stack keep it.
+// Guarantees: the value of a variable never comes from the arguments.
+import type { Command } from '@commander-js/extra-typings';
+import { positiveNumber, waitFlag } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { allowFlag } from '#cli/output/host-access.ts';
+import { printText } from '#cli/output/result.ts';
+import { deploy } from './deployment.ts';
+import { deployFlags, type Flags, readValue, type StackHost } from './redeploy.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import type { ChangeInput } from '#ops/stacks/change-service.ts';
+
+/** Changes a service, which may have its short name, and with `--wait` waits for its rollout. Returns the exit code. */
+export async function changeServiceFrom(context: Context, input: ChangeInput, flags: Flags): Promise<number> {
+  const service = await context.ops.completeName({ name: input.service });
+  return deploy(context, undefined, (consent) => context.ops.changeService({ ...input, service, ...consent }), deployFlags(flags));
+}
+
+const command = (group: Command, name: string, description: string) =>
+  group.command(name).description(description).argument('<service>').addOption(allowFlag()).addOption(waitFlag());
+const removing = (keys: readonly string[]): Record<string, null> => Object.fromEntries(keys.map((key) => [key, null]));
+
+export function addChangeCommands(program: Command, stdin: StackHost['stdin']): void {
+  const env = program.command('env').description('change the environment variables of one service');
+  command(env, 'set', 'set an environment variable of a service; the value comes from a prompt or stdin')
+    .argument('<name>')
+    // Commander would print them.
+    .allowExcessArguments()
+    .run(async (context, service, name, flags, { args }) => {
+      const value = await readValue(context, { args, isName: true, name, stdin, usage: `photoncloud-ctl env set ${service} NAME` });
+      return changeServiceFrom(context, { service, variables: { [name]: value } }, flags);
+    });
+  command(env, 'unset', 'remove environment variables; a service of a stack gets the values of its compose files again')
+    .argument('<name...>')
+    .run((context, service, names, flags) => changeServiceFrom(context, { service, variables: removing(names) }, flags));
+
+  const domain = program.command('domain').description('give services host names, and check their DNS');
+  command(domain, 'add', 'route a host name to a service, and check its DNS')
+    .argument('<host>')
+    .option('--port <port>', 'the port of the app (default: that of its other domains, or its only one)', positiveNumber)
+    .run(async (context, service, given, { port, ...flags }) => {
+      const host = given.toLowerCase();
+      const code = await changeServiceFrom(context, { service, domains: { [host]: { port } } }, flags);
+      if (code === exitCodes.done) context.terminal.err(`${(await context.ops.checkDomain({ host })).message}\n`);
+      return code;
+    });
+  command(domain, 'remove', 'remove the routes of a host name from a service')
+    .argument('<host>')
+    .run((context, service, host, flags) => changeServiceFrom(context, { service, domains: removing([host.toLowerCase()]) }, flags));
+  domain
+    .command('check <host>')
+    .description('check whether the DNS leads a host name to the ingress nodes')
+    .run(async (context, host) => {
+      const check = await context.ops.checkDomain({ host: host.toLowerCase() });
+      printText(context, check, ({ message }) => `${message}\n`);
+      return check.state === 'cluster' || check.state === 'local' ? exitCodes.done : exitCodes.failed;
+    });
+}

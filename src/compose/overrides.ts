@@ -1,0 +1,26 @@
+// Gives a service what users have set for it in the cluster: environment variables, host names and databases.
+// Guarantees: a route of the files for the same host has precedence. Otherwise the cluster has.
+import type { Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
+import type { Piece, Scope } from './scope.ts';
+
+/** Returns the fields of a service with its overrides. */
+export function withOverrides<P extends Piece>(piece: P, { project, service }: Scope, overrides: Stack['overrides'] = {}): P {
+  const name = project.names.get(service)?.record ?? '';
+  const { databases = [], routes = [] } = (ownField(overrides, name) ?? {}) as ServiceOverrides;
+  const variables = project.cluster.ofService(name);
+  const result = { ...piece };
+  const added = routes.filter(({ host }) => !piece.routes?.some((one) => one.host === host && (one.path ?? '/') === '/'));
+  if (added.length > 0) result.routes = [...(piece.routes ?? []), ...added];
+  // Apps come with a default for the URL of their database.
+  const replaced = new Set([...databases.map(({ env }) => env), ...variables.map(([one]) => one)]);
+  if (databases.length > 0) result.databases = [...(piece.databases ?? []).filter(({ env }) => !replaced.has(env)), ...databases];
+  if (replaced.size === 0) return result;
+  const { env = {}, unset_env: unset = [], ...run }: NonNullable<Service['run']> = piece.run ?? {};
+  const all = [...Object.entries(env).filter(([one]) => !replaced.has(one)), ...variables];
+  const stillUnset = unset.filter((one) => !replaced.has(one));
+  return {
+    ...result,
+    run: { ...run, ...(all.length > 0 && { env: Object.fromEntries(all) }), ...(stillUnset.length > 0 && { unset_env: stillUnset }) },
+  };
+}

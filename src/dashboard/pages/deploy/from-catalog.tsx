@@ -1,0 +1,143 @@
+// The apps of all catalogues, and the catalogues themselves.
+import { useQuery } from '@tanstack/react-query';
+import { Link } from 'wouter';
+import { call } from '#dashboard/api/client.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { count, ctl, Time } from '#dashboard/ui/text.tsx';
+import { DeployPage } from './page.tsx';
+
+type Catalog = ResultOf<'listCatalogs'>[number];
+
+export default function FromCatalog() {
+  const catalogs = useOperation('listCatalogs', {}, { watch: ['catalog'] });
+  return (
+    <DeployPage from="catalog" actions={<AddCatalog />}>
+      <Loaded query={catalogs}>
+        {(found) =>
+          found.length === 0 ? (
+            <Empty title="No catalogue yet">
+              <p>A catalogue is a git repository with templates of apps. An operator can add one here.</p>
+            </Empty>
+          ) : (
+            <>
+              <Apps catalogs={found} />
+              <Catalogs catalogs={found} />
+            </>
+          )
+        }
+      </Loaded>
+    </DeployPage>
+  );
+}
+
+function Apps({ catalogs }: { catalogs: readonly Catalog[] }) {
+  const search = useQuery({
+    queryKey: ['searchApps', catalogs.map(({ commit, name }) => [name, commit])],
+    // The warnings name the catalogues that could not be read.
+    async queryFn({ signal }) {
+      const events: StackEvent[] = [];
+      return { apps: await call('searchApps', {}, { signal, onProgress: (event) => events.push(event) }), events };
+    },
+    meta: { watch: [] },
+    refetchInterval: false,
+  });
+  return (
+    <Section title="Apps" note={search.data?.apps.length}>
+      <Loaded query={search}>
+        {({ apps, events }) => (
+          <>
+            <Findings events={events} />
+            <Table
+              label="apps"
+              first={20}
+              rows={apps}
+              keyOf={({ catalog, name }) => `${catalog}/${name}`}
+              textOf={({ description, name, tags }) => [name, description, ...tags].join(' ')}
+              columns={[
+                { title: 'App', cell: ({ catalog, name }) => <Link href={`/deploy?from=catalog&app=${catalog}/${name}`}>{name}</Link> },
+                { title: 'Description', cell: ({ description }) => <span className="muted">{description}</span> },
+                { title: 'Catalogue', kind: 'detail', cell: ({ catalog }) => catalog },
+              ]}
+            />
+          </>
+        )}
+      </Loaded>
+    </Section>
+  );
+}
+
+function Catalogs({ catalogs }: { catalogs: readonly Catalog[] }) {
+  return (
+    <Section title="Catalogues">
+      <Table
+        label="catalogues"
+        rows={catalogs}
+        keyOf={({ name }) => name}
+        columns={[
+          { title: 'Catalogue', cell: ({ name }) => <strong>{name}</strong> },
+          { title: 'Repository', kind: 'detail', cell: ({ url }) => <code className="muted">{url}</code> },
+          { title: 'Licence', kind: 'detail', cell: ({ license = 'None found' }) => license },
+          { title: 'Updated', kind: 'detail', cell: ({ updated_at: at }) => <Time at={at} /> },
+          { title: 'Actions', kind: 'actions', cell: ({ name }) => <CatalogActions name={name} /> },
+        ]}
+      />
+    </Section>
+  );
+}
+
+function CatalogActions({ name }: { name: string }) {
+  const subject = `catalog/${name}`;
+  return (
+    <>
+      <Action
+        label="Update"
+        title={`Update the catalogue ${name}`}
+        operation="updateCatalog"
+        input={{ name }}
+        changes={[{ subject, action: 'update', notes: ['it gets its newest commit; no app changes'] }]}
+        command={ctl('catalog', 'update', name)}
+        showResult={({ catalog, changed }) => <p>{changed ? `It now has ${count(catalog.templates, 'app')}.` : 'It was up to date.'}</p>}
+      />
+      <Action
+        label="Remove"
+        look="danger"
+        title={`Remove the catalogue ${name}`}
+        operation="removeCatalog"
+        input={{ name }}
+        changes={[{ subject, action: 'delete', notes: ['its apps keep running'] }]}
+        command={ctl('catalog', 'remove', name)}
+      />
+    </>
+  );
+}
+
+function AddCatalog() {
+  const { values, bind, reset } = useFields({ url: '', name: '' });
+  const [url, name] = [values.url.trim(), values.name.trim()];
+  return (
+    <Action
+      label="Add a catalogue"
+      title="Add a catalogue"
+      operation="addCatalog"
+      input={{ url, name: name || undefined }}
+      isIncomplete={url === ''}
+      changes={[{ subject: `catalog/${name}`, action: 'create', notes: ['a builder fetches the repository, which may take a minute'] }]}
+      command={ctl('catalog', 'add', url, ...(name ? ['--name', name] : []))}
+      onOpen={reset}
+    >
+      <TextField
+        label="Repository"
+        hint="A public one with templates in Dokploy's format, such as https://github.com/Dokploy/templates"
+        required
+        {...bind('url')}
+      />
+      <TextField label="Name" hint="By default from the URL" {...bind('name')} />
+    </Action>
+  );
+}

@@ -1,0 +1,80 @@
+// Deploys compose files as a stack, or applies manifests. They stay in the page's memory: a file such as .env has secrets.
+import { useState } from 'react';
+import { useLocation, useSearchParams } from 'wouter';
+import { Action } from '#dashboard/ui/action.tsx';
+import { CheckField, TextField } from '#dashboard/ui/fields.tsx';
+import { Review, useDryRun } from '#dashboard/ui/review.tsx';
+import { ctl } from '#dashboard/ui/text.tsx';
+import { Editor } from './editor.tsx';
+import { bundleOf, type ComposeFile, isManifest } from './files.ts';
+import { DeployPage } from './page.tsx';
+import { useProgress } from './progress.tsx';
+
+const review = 'The changes appear here, with every key that is refused or ignored.';
+const hints = {
+  empty: ['No compose file yet', review],
+  unnamed: ['The stack needs a name', review],
+  manifest: ['These are manifests', 'Apply takes all files, and shows their difference before it writes them.'],
+} as const;
+
+export function FromFile() {
+  const [typed, setTyped] = useState(useSearchParams()[0].get('stack'));
+  const [files, setFiles] = useState<ComposeFile[]>([{ path: 'compose.yaml', text: '' }]);
+  const [prune, setPrune] = useState(false);
+  const text = files[0]?.text ?? '';
+  const stack = typed ?? /^name: *["']?([a-z0-9-]+)["']? *$/m.exec(text)?.[1] ?? '';
+  const input = { stack, bundle: bundleOf(files), prune };
+  const filled = files.filter((file) => file.text.trim() !== '');
+  const hasManifests = isManifest(filled[0]?.text ?? '');
+  const isComplete = !hasManifests && stack !== '' && text.trim() !== '';
+  const { page, callbacks } = useProgress(stack, 'Edit the files');
+  const dryRun = useDryRun('deployStack', isComplete && !page ? input : undefined);
+  if (page) return page;
+  const hint = hasManifests ? hints.manifest : text.trim() === '' ? hints.empty : hints.unnamed;
+  const action = (
+    <Action
+      label="Deploy"
+      look="primary"
+      title={`Deploy ${stack}`}
+      operation="deployStack"
+      input={input}
+      command={ctl('stack', 'deploy', stack, ...input.bundle.names.flatMap((name) => ['-f', name]), ...(prune ? ['--prune'] : []))}
+      isDisabled={!isComplete}
+      {...callbacks}
+    />
+  );
+  return (
+    <DeployPage from="file" actions={hasManifests ? <Apply files={filled} /> : action}>
+      <div className="columns deploy">
+        <div className="column">
+          <TextField
+            label="Stack"
+            placeholder="shop"
+            disabled={hasManifests}
+            value={stack}
+            onChange={({ target }) => setTyped(target.value)}
+          />
+          <Editor files={files} dryRun={dryRun} onChange={setFiles} />
+          {!hasManifests && <CheckField label="Delete services that are no longer in the file" checked={prune} onChange={setPrune} />}
+        </div>
+        <Review dryRun={dryRun} empty={hint[0]} hint={hint[1]} />
+      </div>
+    </DeployPage>
+  );
+}
+
+function Apply({ files }: { files: readonly ComposeFile[] }) {
+  const paths = files.map(({ path }) => path);
+  const [, navigate] = useLocation();
+  return (
+    <Action
+      label="Apply"
+      look="primary"
+      title={`Apply ${paths.join(', ')}`}
+      operation="applyDocuments"
+      input={{ sources: files.map(({ path, text }) => ({ file: path, text })) }}
+      command={ctl('apply', ...paths.flatMap((path) => ['-f', path]))}
+      onDone={() => navigate('/')}
+    />
+  );
+}

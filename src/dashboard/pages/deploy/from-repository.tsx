@@ -1,0 +1,186 @@
+// Connects a stack to a git repository, or changes its connection.
+import { useState } from 'react';
+import { Link, useSearchParams } from 'wouter';
+import type { RequestError } from '#dashboard/api/client.ts';
+import { useRecords } from '#dashboard/api/queries.ts';
+import type { InputOf, RecordOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { CheckField, CopyField, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
+import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
+import { ctl, Sentence } from '#dashboard/ui/text.tsx';
+import { hostOf } from '#dashboard/ui/values.ts';
+import { DeployPage } from './page.tsx';
+
+type Git = NonNullable<RecordOf<'stack'>['source']>['git'];
+type Variables = readonly (readonly [name: string, value: string])[];
+
+export default function FromRepository() {
+  const stack = useSearchParams()[0].get('stack') ?? '';
+  const stacks = useRecords('stack');
+  return (
+    <DeployPage from="repository" actions={null}>
+      <Loaded query={stacks}>
+        {(found) => <Form key={stack} name={stack} git={found.find((one) => one.stack === stack)?.source?.git} />}
+      </Loaded>
+    </DeployPage>
+  );
+}
+
+function textsOf(stack: string, git: Git) {
+  const { host = '', service = '', port = '' } = git?.routes?.[0] ?? {};
+  const { url = '', ref = '', path = '', files = [] } = git ?? {};
+  return { stack, url, ref, path, files: files.join(' '), host, service, port: String(port), token: '', fingerprint: '' };
+}
+
+function Form({ name, git }: { name: string; git: Git }) {
+  const { values, bind } = useFields(textsOf(name, git));
+  const [variables, setVariables] = useState<Variables>([]);
+  const [prune, setPrune] = useState(false);
+  const [url, host] = [values.url.trim(), hostOf(values.host)];
+  const isSsh = url !== '' && !/^https?:/.test(url);
+  const given = (field: keyof typeof values): string | undefined => values[field].trim() || undefined;
+  const routes = [
+    ...(host ? [{ host, service: given('service'), port: Number(values.port) || undefined }] : []),
+    ...(git?.routes?.slice(1) ?? []),
+  ];
+  const files = values.files.split(' ').filter(Boolean);
+  // An absent setting stays as it is.
+  const input = {
+    stack: values.stack.trim(),
+    url,
+    ref: given('ref'),
+    path: given('path') ?? (git?.path && '.'),
+    files: files.length > 0 || git?.files ? files : undefined,
+    routes: routes.length > 0 || git?.routes ? routes : undefined,
+    ...(isSsh ? { fingerprint: given('fingerprint') } : { token: given('token') }),
+    variables: Object.fromEntries(variables.filter(([one]) => one !== '')),
+    prune,
+  };
+  return (
+    <div className="column form">
+      <TextField label="Stack" placeholder="shop" disabled={git !== undefined} {...bind('stack')} />
+      <TextField label="Repository" placeholder="https://git.example.org/ada/shop.git" hint="For HTTPS or SSH" {...bind('url')} />
+      {isSsh ? (
+        <TextField
+          label="Host key"
+          placeholder="SHA256:…"
+          hint="Optional: the fingerprint that the server must have. You get a deploy key in the next step."
+          {...bind('fingerprint')}
+        />
+      ) : (
+        <SecretField
+          label="Token"
+          hint={git ? 'Leave it empty to keep the stored one' : 'Only for a private repository'}
+          {...bind('token')}
+        />
+      )}
+      <div className="fields">
+        <TextField label="Branch or tag" placeholder="The default branch" {...bind('ref')} />
+        <TextField label="Directory" placeholder="The top" {...bind('path')} />
+        <TextField label="Compose files" placeholder="compose.yaml" {...bind('files')} />
+      </div>
+      <div className="fields">
+        <TextField label="Host name" placeholder="shop.example.org" hint="Optional" {...bind('host')} />
+        <TextField label="Service" hint="If the file has several" disabled={!host} {...bind('service')} />
+        <TextField label="Port" type="number" hint="If the service has several, or none" disabled={!host} {...bind('port')} />
+      </div>
+      <VariableFields variables={variables} onChange={setVariables} />
+      {!git && <CheckField label="Replace the services that this stack has from other files" checked={prune} onChange={setPrune} />}
+      <div className="row">
+        <Connect input={input} git={git} />
+      </div>
+    </div>
+  );
+}
+
+function VariableFields({ variables, onChange }: { variables: Variables; onChange: (variables: Variables) => void }) {
+  return (
+    <>
+      {variables.map(([name, value], at) => (
+        <div key={at} className="fields">
+          <TextField
+            label={`Variable ${at + 1}`}
+            value={name}
+            onChange={({ target }) => onChange(variables.with(at, [target.value.trim(), value]))}
+          />
+          <SecretField
+            label={`Value ${at + 1}`}
+            value={value}
+            onChange={({ target }) => onChange(variables.with(at, [name, target.value]))}
+          />
+        </div>
+      ))}
+      <div className="row">
+        <button type="button" onClick={() => onChange([...variables, ['', '']])}>
+          Add a variable
+        </button>
+        <small className="muted">In place of .env. The values are encrypted.</small>
+      </div>
+    </>
+  );
+}
+
+function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
+  const [events, setEvents] = useState<StackEvent[]>([]);
+  const { stack, url, ref, path, files = [], routes = [], variables = {}, token, fingerprint, prune } = input;
+  const differences = (['url', 'ref', 'path', 'files', 'routes'] as const)
+    .map((field) => ({ path: field, before: git?.[field], after: input[field] }))
+    .filter(({ before, after }) => after !== undefined && JSON.stringify(before) !== JSON.stringify(after));
+  const names = Object.keys(variables);
+  const notes = ['the cluster deploys the latest commit, and then each new one', ...(names.length > 0 ? [`sets ${names.join(', ')}`] : [])];
+  const hosts = routes.map(({ host, port, service }) =>
+    [host, service && [service, port].filter(Boolean).join(':')].filter(Boolean).join('='),
+  );
+  const options = {
+    '--ref': [ref],
+    '--path': [path],
+    '-f': files,
+    '--host': hosts,
+    '--token-file': [token && '-'],
+    '--host-key': [fingerprint],
+  };
+  const flags = Object.entries(options).flatMap(([flag, all]) => all.flatMap((one) => (one ? [flag, one] : [])));
+  return (
+    <Action
+      label="Deploy"
+      look="primary"
+      title={`Deploy ${stack} from its repository`}
+      operation="connectStack"
+      input={input}
+      isDisabled={stack === '' || url === ''}
+      changes={[{ subject: `stack/${stack}`, action: git ? 'update' : 'create', differences, notes }]}
+      command={ctl('stack', 'deploy', stack, '--from', url, ...flags, ...(prune ? ['--prune'] : []))}
+      showError={explainDenial}
+      onOpen={() => setEvents([])}
+      onProgress={(event) => setEvents((last) => [...last, event])}
+      showResult={() => (
+        <>
+          <Findings events={events} />
+          <Link href={`/stacks/${stack}`} className="button primary" autoFocus>
+            Follow the deployment
+          </Link>
+        </>
+      )}
+    />
+  );
+}
+
+function explainDenial({ problem: { advice = '', code, detail } }: RequestError) {
+  const [key] = /ssh-ed25519 .*/.exec(advice) ?? [];
+  return (
+    code === 'git_denied' && (
+      <Notice tone="bad" title={<Sentence text={detail} />}>
+        {key ? (
+          <CopyField
+            label="Deploy key"
+            hint="Add it as a read-only key in the settings of the repository, and select Deploy again."
+            text={key}
+          />
+        ) : (
+          <p>Check the URL. A private repository needs a token that may read it.</p>
+        )}
+      </Notice>
+    )
+  );
+}

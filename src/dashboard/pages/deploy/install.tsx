@@ -1,0 +1,118 @@
+// One app of a catalogue: what it runs, what it asks for, and its installation.
+import { type ReactNode, useState } from 'react';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Facts, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
+import { hostOf, newSeed } from '#dashboard/ui/values.ts';
+import { ctl, Output, printable } from '#dashboard/ui/text.tsx';
+import { useProgress } from './progress.tsx';
+
+type Shown = ResultOf<'showApp'>;
+
+export default function Install({ template }: { template: string }) {
+  const shown = useOperation('showApp', { template }, { watch: ['catalog'], everyMs: Infinity });
+  const name = template.replace(/.*\//, '');
+  const { values, bind } = useFields({ stack: name.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-'), host: '' });
+  const [variables, setVariables] = useState<Record<string, string>>({});
+  const [seed] = useState(newSeed);
+  const [stack, host] = [values.stack.trim(), hostOf(values.host)];
+  const { page, callbacks } = useProgress(stack);
+  const form = ({ missing, routes }: Shown) => (
+    <Section title="Install">
+      <TextField label="Stack" hint="Its name in the cluster" {...bind('stack')} />
+      {routes.length > 0 && (
+        <TextField
+          label="Host name"
+          placeholder={`${name}.example.org`}
+          hint="Without a domain, use a name that ends in .local"
+          {...bind('host')}
+        />
+      )}
+      {missing.map(({ is_required: isRequired, name: one }) => (
+        <SecretField
+          key={one}
+          label={one}
+          hint={isRequired ? 'Required' : 'May stay empty'}
+          value={variables[one] ?? ''}
+          onChange={({ target }) => setVariables({ ...variables, [one]: target.value })}
+        />
+      ))}
+      <div className="row">
+        <Action
+          label="Install"
+          look="primary"
+          title={`Install ${name} as ${stack}`}
+          operation="deployApp"
+          input={{
+            stack,
+            template,
+            seed,
+            hosts: host ? [{ host }] : [],
+            variables: Object.fromEntries(Object.entries(variables).filter(([, value]) => value)),
+          }}
+          isDisabled={stack === '' || (routes.length > 0 && host === '') || missing.some((one) => one.is_required && !variables[one.name])}
+          command={ctl('app', 'install', template, '--as', stack, ...(host ? ['--host', host] : []))}
+          {...callbacks}
+        />
+      </div>
+    </Section>
+  );
+  return (
+    page || (
+      <Page title={name} parents={[{ label: 'Catalogue', href: '/deploy?from=catalog' }]} summary={shown.data?.app.description}>
+        <Loaded query={shown}>
+          {(found) => (
+            <div className="columns">
+              {form(found)}
+              <About shown={found} />
+            </div>
+          )}
+        </Loaded>
+      </Page>
+    )
+  );
+}
+
+const lines = (texts: readonly string[]): ReactNode => texts.length > 0 && texts.map((text) => <div key={text}>{printable(text)}</div>);
+
+function About({ shown }: { shown: Shown }) {
+  const { access, app, catalog, files, fixed, generated, images, published, readable, refused, routes } = shown;
+  const warnings = {
+    'It cannot be installed': refused,
+    'It needs access to its machine, which an operator must grant': access.map((one) => `${one.service}: ${one.access.join(', ')}`),
+    'The template has publicly known passwords': fixed,
+    'Viewers can read these passwords': readable,
+  };
+  return (
+    <Section title="Template">
+      {Object.entries(warnings).map(
+        ([title, texts]) =>
+          texts.length > 0 && (
+            <Notice key={title} tone={texts === refused ? 'bad' : 'warn'} title={title}>
+              {lines(texts)}
+            </Notice>
+          ),
+      )}
+      <div className="card padded wide">
+        <Facts
+          facts={{
+            Version: app.version,
+            Images: lines(images),
+            Routes: lines([...new Set(routes.map(({ port, service }) => `${service}:${port}`))]),
+            'Published ports': lines(published),
+            'Generated secrets': generated.length > 0 && generated.length,
+            Links: lines(app.links),
+            Catalogue: catalog.url,
+            'Licence of the template': lines([catalog.license ?? 'None found', ...(catalog.copyright ? [catalog.copyright] : [])]),
+          }}
+        />
+      </div>
+      <details>
+        <summary>Its files</summary>
+        <Output label="Files of the template" text={`# docker-compose.yml\n${files.compose}\n# template.toml\n${files.toml}`} />
+      </details>
+    </Section>
+  );
+}

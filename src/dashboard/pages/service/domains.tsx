@@ -1,0 +1,167 @@
+// The routes of a service, with the DNS and the certificate of each host name.
+import { Link } from 'wouter';
+import { useMay } from '#dashboard/api/person.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
+import { Urls } from '#dashboard/pages/subjects.tsx';
+import { Action } from '#dashboard/ui/action.tsx';
+import { TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Failure, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { useSettled } from '#dashboard/ui/review.tsx';
+import { ctl, Paragraph, Status, Time } from '#dashboard/ui/text.tsx';
+import { hostOf } from '#dashboard/ui/values.ts';
+import { type OfService, recordsOf, useStackOf } from './service.ts';
+
+const dnsStates = {
+  cluster: ['good', 'DNS points here'],
+  local: ['good', 'Local name'],
+  elsewhere: ['warn', 'DNS points elsewhere'],
+  missing: ['warn', 'No DNS record'],
+  unknown: ['idle', 'DNS unknown'],
+} as const;
+
+const certificateStates = {
+  valid: ['good', 'Certificate valid'],
+  pending: ['busy', 'Certificate pending'],
+  expired: ['bad', 'Certificate expired'],
+  failed: ['bad', 'Certificate failed'],
+  http_only: ['warn', 'HTTP only'],
+  unknown: ['idle', 'Certificate unknown'],
+} as const;
+
+export function Domains({ service }: OfService) {
+  const { name, routes = [] } = service;
+  const record = useStackOf(service);
+  const { urls = [] } = useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data?.[0] ?? {};
+  const certificates = useOperation(
+    'listHostCertificates',
+    {},
+    { watch: ['ingress', 'tls-report', 'liveness'], enabled: routes.length > 0 },
+  );
+  const hosts = [...new Set(routes.flatMap(({ host }) => host ?? []))];
+  return (
+    <Section title="Domains" note={hosts.length === 0 && 'None yet'} actions={<Add service={service} />}>
+      {certificates.error && <Failure error={certificates.error} />}
+      {routes.length > 0 && (
+        <ul className="card list" aria-label="Domains">
+          {hosts.map((host) => {
+            const own = urls.filter((url) => url.split(/[/:]+/)[1] === host);
+            return (
+              <li key={host} aria-label={host}>
+                <div className="row">
+                  <strong className="grow">{own.length > 0 ? <Urls urls={own} /> : host}</strong>
+                  <Remove service={service} record={record} host={host} />
+                </div>
+                <Dns host={host} />
+                {certificates.data && (
+                  <Certificate all={certificates.data.filter((one) => one.host === host)} isSecure={own[0]?.startsWith('http:') !== true} />
+                )}
+              </li>
+            );
+          })}
+          {routes.map(
+            ({ listen, protocol = 'tcp' }) =>
+              listen && <li key={`${protocol} ${listen}`}>{`${protocol.toUpperCase()} port ${listen} of the ingress nodes`}</li>,
+          )}
+        </ul>
+      )}
+    </Section>
+  );
+}
+
+function Dns({ host }: { host: string }) {
+  const check = useOperation('checkDomain', { host }, { watch: [] });
+  return (
+    <Loaded query={check}>
+      {({ message, state }) => (
+        <p>
+          <Status tone={dnsStates[state][0]}>{dnsStates[state][1]}</Status> <span className="muted">· {message}</span>
+        </p>
+      )}
+    </Loaded>
+  );
+}
+
+/** `all`: one for each ingress node. */
+function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>; isSecure: boolean }) {
+  const one = all.find(({ state }) => state !== 'valid') ?? all[0];
+  if (!one) return <Status tone="idle">{isSecure ? 'No certificate yet' : 'HTTP only, without a certificate'}</Status>;
+  const [tone, label] = certificateStates[one.state];
+  return (
+    <>
+      <p>
+        <Status tone={tone}>{label}</Status>{' '}
+        {one.expires_at && (
+          <span className="muted">
+            · expiry <Time at={one.expires_at} />
+          </span>
+        )}
+      </p>
+      {one.problems.map(
+        ({ message, reason }) => reason !== 'host_elsewhere' && <Paragraph key={reason} className="muted" text={message} />,
+      )}
+    </>
+  );
+}
+
+function Add({ service: { name, stack } }: OfService) {
+  const { values, bind, reset } = useFields({ host: '', port: '' });
+  const [host, port] = [hostOf(values.host), Number(values.port) || undefined];
+  const settled = useSettled(host);
+  return (
+    <Action
+      label="Add a domain"
+      title={`Add a domain to ${name}`}
+      operation="changeService"
+      input={{ service: name, domains: { [host]: { port } } }}
+      stack={stack}
+      isIncomplete={host === ''}
+      command={ctl('domain', 'add', name, host, ...(port ? ['--port', port] : []))}
+      onOpen={reset}
+    >
+      <div className="fields">
+        <TextField label="Host name" placeholder="shop.example.org" required {...bind('host')} />
+        <TextField
+          label="Port"
+          type="number"
+          min={1}
+          max={65_535}
+          hint="Of the app, if it has several or declares none"
+          {...bind('port')}
+        />
+      </div>
+      {settled === host && /^[a-z0-9*][a-z0-9.-]*\.[a-z0-9]+$/.test(host) && <Dns host={host} />}
+    </Action>
+  );
+}
+
+/** A domain that the source of a stack gives is changed there. */
+function Remove({ service: { name, stack }, record, host }: OfService & { record: RecordOf<'stack'> | undefined; host: string }) {
+  const mayChange = useMay('changeService', stack);
+  const { git, template } = record?.source ?? {};
+  if (record?.deployments && !record.overrides?.[name]?.routes?.some((one) => one.host === host)) {
+    const [href, place] = git?.routes?.some((one) => one.host === host)
+      ? [`/deploy?from=repository&stack=${stack}`, 'Change it at the source']
+      : template?.hosts.some((one) => one.host === host)
+        ? [`/stacks/${stack}`, 'Change it with an update']
+        : [`/stacks/${stack}/edit`, 'Change it in the files'];
+    return (
+      mayChange && (
+        <Link href={href} className="button quiet">
+          {place}
+        </Link>
+      )
+    );
+  }
+  return (
+    <Action
+      label="Remove"
+      look="danger"
+      title={`Remove ${host} from ${name}`}
+      operation="changeService"
+      input={{ service: name, domains: { [host]: null } }}
+      stack={stack}
+      command={ctl('domain', 'remove', name, host)}
+    />
+  );
+}

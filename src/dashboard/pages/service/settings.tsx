@@ -1,0 +1,89 @@
+// What a service runs, and its environment variables.
+import type { ReactNode } from 'react';
+import { Link } from 'wouter';
+import { call } from '#dashboard/api/client.ts';
+import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
+import { type Variable, Variables } from '#dashboard/pages/variables.tsx';
+import { Facts, Section } from '#dashboard/ui/layout.tsx';
+import { Output, printable } from '#dashboard/ui/text.tsx';
+import { type OfService, useStackOf } from './service.ts';
+
+/** One line for each value, without the punctuation of JSON. */
+function linesOf(value: unknown, path = ''): string[] {
+  const isPlain = (one: unknown): boolean => typeof one !== 'object' || one === null;
+  if (value === undefined) return [];
+  if (isPlain(value) || (Array.isArray(value) && value.every(isPlain))) return [`${path && `${path}: `}${[value].flat().join(' ')}`];
+  return Object.entries(value as object).flatMap(([name, one]) => linesOf(one, `${path} ${name.replaceAll('_', ' ')}`.trim()));
+}
+
+const code = (lines: readonly string[]): ReactNode =>
+  lines.length > 0 &&
+  lines.map((line, at) => (
+    <div key={at}>
+      <code>{printable(line)}</code>
+    </div>
+  ));
+
+export default function Settings({ service }: OfService) {
+  const { name, stack, run, ports, extra_ports: extra = [], after = [], mod_revision: _revision, ...others } = service;
+  const facts = {
+    Image: code(linesOf(run?.image)),
+    Command: code(linesOf(run?.command)),
+    Instances: others.mode === 'global' ? 'One on each node' : others.kind !== 'Job' && run && (others.replicas ?? 1),
+    Schedule: code(linesOf(others.schedule)),
+    Ports: code([...linesOf(ports), ...extra.map(({ port, protocol = 'tcp' }) => `${protocol}: ${port}`)]),
+    Volumes: code(
+      run?.volumes?.map(({ read_only: isReadOnly, source, target }) => `${source} → ${target}${isReadOnly ? ' (read-only)' : ''}`) ?? [],
+    ),
+    Resources: code(linesOf(others.resources)) || 'No limits',
+    'Health check': code(linesOf(others.health)),
+    Updates: code(linesOf(others.update)),
+    Placement: code(linesOf(others.placement)),
+    Backups: code(linesOf(others.backup)),
+    'Starts after': after.length > 0 && <ServiceLinks names={after} />,
+  };
+  const isOfFiles = useStackOf(service)?.deployments !== undefined;
+  return (
+    <>
+      {run && <Environment service={service} />}
+      <Section title="Settings" actions={isOfFiles && <Link href={`/stacks/${stack}/edit`}>Edit the compose file</Link>}>
+        <div className="card padded wide">
+          <Facts facts={facts} />
+        </div>
+        <details>
+          <summary>The whole record</summary>
+          <Output label={`Record of ${name}`} text={JSON.stringify(service, undefined, 2)} />
+        </details>
+      </Section>
+    </>
+  );
+}
+
+function Environment({ service }: OfService) {
+  const { name, stack, run: { env = {}, secrets = [] } = {} } = service;
+  const record = useStackOf(service);
+  const variables = [
+    ...Object.entries(env).map(([one, value]): Variable => ({ name: one, value, origin: 'Its record', allows: 'removal' })),
+    ...secrets.flatMap(({ name: secret, env: single, variables: listed = {} }): Variable[] =>
+      single === undefined
+        ? Object.keys(listed).map((one) =>
+            record?.variables?.names.includes(`${name}:${one}`)
+              ? { name: one, origin: 'Set here', allows: 'removal' }
+              : { name: one, origin: 'Compose file', allows: 'change' },
+          )
+        : [{ name: single, origin: <Link href={`/secrets/${stack === undefined ? '' : `${stack}/`}${secret}`}>Secret {secret}</Link> }],
+    ),
+  ];
+  return (
+    <Variables
+      key={secrets.map(({ version }) => version).join()}
+      title="Environment variables"
+      note={record?.deployments ? 'Later deployments keep a change' : 'Every viewer can read them'}
+      owner={{ stack, service: name }}
+      variables={variables.sort((a, b) => a.name.localeCompare(b.name))}
+      reveal={async () =>
+        (await call('stackVariables', { stack: stack ?? '', services: [name] })).find((one) => one.service === name)?.variables ?? {}
+      }
+    />
+  );
+}

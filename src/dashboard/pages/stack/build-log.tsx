@@ -1,0 +1,36 @@
+// The log of the build of a commit.
+import { useQuery } from '@tanstack/react-query';
+import { useEffect, useRef, useState } from 'react';
+import { call, statusOf } from '#dashboard/api/client.ts';
+import { Failure, Loading } from '#dashboard/ui/layout.tsx';
+import { Output } from '#dashboard/ui/text.tsx';
+
+const mostLines = 5000;
+
+/** `isRunning`: the build has begun, or is about to. Until then, its builder has only the log of an earlier attempt. */
+export function BuildLog({ stack, commit, isRunning = false }: { stack: string; commit: string; isRunning?: boolean }) {
+  const [lines, setLines] = useState<string[]>([]);
+  const frame = useRef<HTMLDivElement>(null);
+  const { error, isSuccess } = useQuery({
+    queryKey: ['buildLog', stack, commit, isRunning],
+    async queryFn({ signal }) {
+      const all: string[] = [];
+      const onProgress = ({ text }: { text: string }) => setLines(all.slice(Math.max(0, all.push(text) - mostLines)));
+      await call('buildLog', { stack, commit, follow: true, running: isRunning }, { signal, onProgress });
+      return true;
+    },
+    retry: (_count, thrown) => isRunning && statusOf(thrown) === 404,
+    retryDelay: 1000,
+    staleTime: 'static',
+    refetchInterval: false,
+    gcTime: 0,
+  });
+  useEffect(() => frame.current?.firstElementChild?.scrollTo(0, Number.MAX_SAFE_INTEGER), [lines]);
+  return (
+    <div ref={frame} className="column">
+      {lines.length > 0 || isSuccess ? <Output label="Build log" text={lines.join('\n')} /> : !error && <Loading />}
+      {lines.length === mostLines && <small className="muted">These are its last {mostLines} lines.</small>}
+      {error && <Failure error={error} />}
+    </div>
+  );
+}

@@ -1,0 +1,126 @@
+// The deployments of a stack: their author and origin, what each changed, and the rollback to one.
+import { useState } from 'react';
+import { useMay } from '#dashboard/api/person.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
+import { Action } from '#dashboard/ui/action.tsx';
+import { CheckField } from '#dashboard/ui/fields.tsx';
+import { Empty, Loaded } from '#dashboard/ui/layout.tsx';
+import { ctl, printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { BuildLog } from './build-log.tsx';
+import { Compared } from './compared.tsx';
+import { PausesCommits } from './pauses-commits.tsx';
+import type { OfStack } from './stack.ts';
+
+type Deployment = ResultOf<'stackHistory'>[number];
+
+const tones = { writing: 'busy', incomplete: 'bad', failed: 'bad' } as const;
+const mostServices = 10;
+
+export default function Deployments({ stack, record }: OfStack) {
+  const enabled = record?.deployments !== undefined;
+  const history = useOperation('stackHistory', { stack }, { watch: [`stack/${stack}`, 'service-status', 'job-run'], enabled });
+  if (!enabled) return <Empty title="No deployment yet" />;
+  return (
+    <Loaded query={history}>
+      {(found) => (
+        <ol className="card list" aria-label="Deployments">
+          {found.map((one, at) => (
+            <Row key={one.number} stack={stack} record={record} deployment={one} later={found.slice(0, at)} />
+          ))}
+        </ol>
+      )}
+    </Loaded>
+  );
+}
+
+function describe({ commit = '', directory, machine, subject = '', template, to, type }: Deployment['origin']): string {
+  const id = commit.slice(0, 12);
+  return {
+    files: machine ? `Files of ${machine}:${directory}` : 'Files',
+    edit: `Edit of ${subject}`,
+    variables: `Change of the variable ${subject}`,
+    overrides: `Change of the ${subject}`,
+    pull: 'Newer images',
+    rollback: `Rollback to deployment ${to}`,
+    commit: `Commit ${id}: ${subject}`,
+    template: `Template ${template} at ${id}`,
+  }[type];
+}
+
+interface RowProps extends Omit<OfStack, 'services'> {
+  deployment: Deployment;
+  later: readonly Deployment[];
+}
+
+function Row(props: RowProps) {
+  const { stack, deployment, later } = props;
+  const { number, origin, state, services = [], version, built_images: built } = deployment;
+  const [shown, setShown] = useState<string>();
+  const views = {
+    Changes: version !== undefined && origin.type !== 'overrides',
+    'Build log': origin.type === 'commit' && built !== undefined,
+  };
+  const isDeployer = useMay('compareDeployments', stack);
+  return (
+    <li aria-label={`Deployment ${number}`}>
+      <div className="row revision">
+        <strong>Deployment {number}</strong>
+        <span className="muted grow">
+          <Time at={deployment.created_at} /> by{' '}
+          {printable(origin.author ? `${origin.author} (${deployment.created_by})` : deployment.created_by)}
+        </span>
+        {state !== 'written' && <Status tone={tones[state]}>{wordsOf(state)}</Status>}
+        {later.length === 0 && <Status tone="idle">Current</Status>}
+      </div>
+      <p>{printable(describe(origin))}</p>
+      <div className="row">
+        <span className="muted grow">
+          Services: <ServiceLinks names={services.slice(0, mostServices)} />
+          {services.length > mostServices && ` and ${services.length - mostServices} more`}
+        </span>
+        {Object.entries(views).map(
+          ([label, exists]) =>
+            isDeployer &&
+            exists && (
+              <button
+                key={label}
+                type="button"
+                className="quiet"
+                aria-expanded={shown === label}
+                onClick={() => setShown(shown === label ? undefined : label)}
+              >
+                {label}
+              </button>
+            ),
+        )}
+        {later.length > 0 && version !== undefined && <RollBack {...props} />}
+      </div>
+      {shown === 'Changes' && <Compared stack={stack} to={number} />}
+      {shown === 'Build log' && <BuildLog stack={stack} commit={origin.commit ?? ''} />}
+    </li>
+  );
+}
+
+function RollBack({ stack, record, deployment: { number: to }, later }: RowProps) {
+  const [restoreAllEnv, setRestore] = useState(false);
+  const [prune, setPrune] = useState(false);
+  return (
+    <Action
+      label="Roll back"
+      title={`Roll ${stack} back to deployment ${to}`}
+      operation="rollbackStack"
+      input={{ stack, to, restoreAllEnv, prune }}
+      stack={stack}
+      command={ctl('stack', 'rollback', stack, '--to', to, ...(restoreAllEnv ? ['--restore-all-env'] : []), ...(prune ? ['--prune'] : []))}
+      // If the files are the same, only the variables can be meant.
+      onOpen={() => setRestore(later.every(({ origin }) => origin.type === 'variables' || origin.type === 'overrides'))}
+    >
+      <p className="muted">It restores the files and images. Data, domains and databases stay as they are.</p>
+      <CheckField label="Restore the variables too" checked={restoreAllEnv} onChange={setRestore} />
+      <CheckField label="Delete services that it did not have" checked={prune} onChange={setPrune} />
+      <PausesCommits record={record} />
+    </Action>
+  );
+}

@@ -1,0 +1,220 @@
+// The repository or the template that a stack comes from, and the progress of its latest commit.
+import { useState } from 'react';
+import { Link } from 'wouter';
+import { useMay } from '#dashboard/api/person.ts';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import type { RecordOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { CheckField, CopyField, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Facts, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
+import { ctl, Output, Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { hostOf, newSeed } from '#dashboard/ui/values.ts';
+import { BuildLog } from './build-log.tsx';
+
+type Sources = Required<NonNullable<RecordOf<'stack'>['source']>>;
+type Attempt = NonNullable<RecordOf<'stack-status'>['attempt']>;
+
+const tones = {
+  fetching: 'busy',
+  building: 'busy',
+  deploying: 'busy',
+  restoring: 'bad',
+  deployed: 'good',
+  failed: 'bad',
+  needs_grant: 'warn',
+} as const;
+
+export default function Source({ record: { source, stack } }: { record: RecordOf<'stack'> }) {
+  if (source?.git) return <Repository stack={stack} git={source.git} />;
+  return source?.template && <Template stack={stack} template={source.template} />;
+}
+
+function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
+  const statuses = useRecords('stack-status', stack);
+  const status = statuses.data?.find((one) => one.stack === stack);
+  const attempt = status?.attempt?.request === git.request ? status.attempt : undefined;
+  const poll = status?.poll?.request === git.request ? status.poll : undefined;
+  const facts = {
+    Repository: git.url,
+    'Branch or tag': git.ref,
+    Directory: git.path,
+    'New commits': git.paused ? <Status tone="warn">Paused by {git.paused.by}</Status> : 'Are deployed',
+    'Last webhook': status?.webhook_at && <Time at={status.webhook_at} />,
+  };
+  return (
+    <Section
+      title="Source"
+      actions={<RepositoryActions stack={stack} isPaused={git.paused !== undefined} hasFailed={attempt?.state === 'failed'} />}
+    >
+      <div className="card padded column wide">
+        <Facts facts={facts} />
+        {poll && <Paragraph className="muted" text={poll.message} />}
+        <Loaded query={statuses}>
+          {() =>
+            attempt ? <Commit stack={stack} attempt={attempt} /> : !git.paused && <Status tone="busy">Waiting for a controller</Status>
+          }
+        </Loaded>
+      </div>
+    </Section>
+  );
+}
+
+function Commit({ stack, attempt }: { stack: string; attempt: Attempt }) {
+  const { commit, state, since, message, retry, has_build_log: hasLog, notes_version: version } = attempt;
+  const isDeployer = useMay('buildLog', stack);
+  return (
+    <>
+      <div className="row" role="status">
+        <strong>
+          Commit <code>{commit.slice(0, 12)}</code>
+        </strong>
+        <span className="muted grow">
+          <Time at={since} />
+        </span>
+        <Status tone={tones[state]}>{wordsOf(state)}</Status>
+      </div>
+      {[message, retry?.message].map((text) => text && <Paragraph key={text} text={text} />)}
+      {isDeployer && version !== undefined && <Notes key={version} stack={stack} />}
+      {isDeployer && hasLog && (state === 'building' || state === 'failed') && (
+        <BuildLog stack={stack} commit={commit} isRunning={state === 'building'} />
+      )}
+      {state === 'needs_grant' && (
+        <div className="row">
+          <Action
+            label="Approve"
+            look="primary"
+            title={`Approve commit ${commit.slice(0, 12)}`}
+            operation="approveCommit"
+            input={{ stack, commit }}
+            changes={[{ subject: `stack/${stack}`, action: 'update', differences: [{ path: 'commit', after: commit }] }]}
+            command={ctl('stack', 'approve', stack, commit)}
+          >
+            <p className="muted">Review this commit first. You see the host access that it asks for before anything is granted.</p>
+          </Action>
+        </div>
+      )}
+    </>
+  );
+}
+
+function Notes({ stack }: { stack: string }) {
+  // Each read is audited.
+  const notes = useOperation('commitNotes', { stack }, { watch: [], everyMs: Infinity });
+  return <Loaded query={notes}>{(lines) => <Output label="Notes of the commit" text={lines.join('\n')} />}</Loaded>;
+}
+
+function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPaused: boolean; hasFailed: boolean }) {
+  const [rotate, setRotate] = useState(false);
+  const common = (verb: string, note: string) =>
+    ({
+      input: { stack },
+      stack,
+      changes: [{ subject: `stack/${stack}`, action: 'update', notes: [note] }],
+      command: ctl('stack', verb, stack),
+    }) as const;
+  return (
+    <div className="row">
+      {(isPaused || hasFailed) && (
+        <Action
+          label={isPaused ? 'Resume' : 'Try again'}
+          title={`Deploy the latest commit of ${stack}`}
+          operation="resumeStack"
+          {...common('resume', 'the latest commit replaces edits and rollbacks, and new commits are deployed')}
+        />
+      )}
+      {!isPaused && (
+        <Action
+          label="Pause"
+          title={`Pause ${stack}`}
+          operation="pauseStack"
+          {...common('pause', 'no commit is deployed until you resume it')}
+        />
+      )}
+      <Action
+        label="Webhook"
+        title={`Show the webhook of ${stack}`}
+        operation="stackWebhook"
+        input={{ stack, rotate }}
+        stack={stack}
+        command={ctl('stack', 'webhook', stack, ...(rotate ? ['--rotate'] : []))}
+        onOpen={() => setRotate(false)}
+        showResult={({ url, secret, is_dashboard_host: isPublic }) => (
+          <>
+            <CopyField label="URL" text={url} />
+            <CopyField label="Secret" text={secret} />
+            {!isPublic && <Notice tone="warn" title="The git server must reach this address, and trust the cluster's CA" />}
+          </>
+        )}
+      >
+        <p className="muted">With a webhook of GitHub, GitLab or Gitea, a push is deployed at once instead of within a minute.</p>
+        <CheckField label="Replace its secret" checked={rotate} onChange={setRotate} />
+      </Action>
+      {useMay('connectStack', stack) && (
+        <Link className="button" href={`/deploy?from=repository&stack=${stack}`}>
+          Change
+        </Link>
+      )}
+      <Action
+        label="Disconnect"
+        look="danger"
+        title={`Disconnect ${stack}`}
+        operation="disconnectStack"
+        {...common('disconnect', 'its token or deploy key is deleted; its services stay')}
+      />
+    </div>
+  );
+}
+
+const sides = [
+  { value: '', label: 'Stop, and name the lines' },
+  { value: 'own', label: 'Keep my lines' },
+  { value: 'template', label: "Take the template's lines" },
+];
+
+function Template({ stack, template: { catalog, name, commit, hosts } }: { stack: string; template: Sources['template'] }) {
+  const newest = useRecords('catalog', catalog).data?.find((one) => one.name === catalog)?.commit;
+  const main = hosts.find(({ service }) => service === undefined);
+  const { values, bind, reset } = useFields({ host: main?.host ?? '', prefer: '' });
+  const [prune, setPrune] = useState(false);
+  const [seed, setSeed] = useState('');
+  const host = hostOf(values.host);
+  const prefer = (values.prefer || undefined) as 'own' | 'template' | undefined;
+  const all = [...(host ? [{ host }] : []), ...hosts.filter((one) => one !== main)];
+  const flags = all.flatMap((one) => [
+    '--host',
+    'service' in one ? `${one.host}=${[one.service, one.port].filter(Boolean).join(':')}` : one.host,
+  ]);
+  const update = (
+    <Action
+      label="Update"
+      title={`Update ${stack} from its template`}
+      operation="deployApp"
+      input={{ stack, hosts: all, prefer, prune, seed }}
+      stack={stack}
+      command={ctl('app', 'update', stack, ...flags, ...(prefer ? ['--prefer', prefer] : []), ...(prune ? ['--prune'] : []))}
+      onOpen={() => {
+        reset();
+        setSeed(newSeed());
+      }}
+    >
+      <div className="fields">
+        <TextField label="Host name" {...bind('host')} />
+        <SelectField label="If your edits conflict" options={sides} {...bind('prefer')} />
+      </div>
+      <CheckField label="Delete services that the template no longer has" checked={prune} onChange={setPrune} />
+    </Action>
+  );
+  return (
+    <Section title="Source" actions={update}>
+      <div className="card padded wide">
+        <Facts
+          facts={{
+            Template: <Link href={`/deploy?from=catalog&app=${catalog}/${encodeURIComponent(name)}`}>{`${catalog}/${name}`}</Link>,
+            Commit: <code>{commit.slice(0, 12)}</code>,
+            Catalogue: newest && (newest === commit ? 'Has this commit' : <Status tone="busy">Has a newer commit</Status>),
+          }}
+        />
+      </div>
+    </Section>
+  );
+}

@@ -1,0 +1,46 @@
+// The variables of a stack that are set in the cluster.
+import { Link } from 'wouter';
+import { call } from '#dashboard/api/client.ts';
+import { type Variable, Variables } from '#dashboard/pages/variables.tsx';
+import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
+import type { OfStack } from './stack.ts';
+
+export default function StackVariables({ stack, services, record }: OfStack) {
+  const variables = (record?.variables?.names ?? []).map((name): Variable => {
+    const [service = '', own] = name.split(':');
+    // The service may be gone, so its own page is not enough to remove one.
+    return {
+      name,
+      allows: 'removal',
+      origin:
+        own === undefined ? (
+          'For the compose files'
+        ) : (
+          <>
+            Only for <ServiceLinks names={[service]} />
+          </>
+        ),
+    };
+  });
+  return (
+    <>
+      <Variables
+        key={record?.variables?.version}
+        title="Variables"
+        note="They are encrypted, and replace those of .env"
+        owner={{ stack }}
+        variables={variables}
+        reveal={async () => (await call('readStackVariables', { stack })).values}
+      />
+      <p className="muted">
+        A service gets one of these if the <Link href={`/stacks/${stack}/edit`}>compose file</Link> uses it, as in <code>{'${NAME}'}</code>.
+        To change any environment variable of one service, open its settings:{' '}
+        {services.slice(0, 10).map(({ service }) => (
+          <span key={service}>
+            <Link href={`/services/${service}/settings`}>{service}</Link>{' '}
+          </span>
+        ))}
+      </p>
+    </>
+  );
+}

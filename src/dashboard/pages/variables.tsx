@@ -1,0 +1,108 @@
+// Shows and changes the environment variables of a stack, or of one service.
+import { useMutation } from '@tanstack/react-query';
+import type { ReactNode } from 'react';
+import { useMay } from '#dashboard/api/person.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Empty, Failure, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { ctl, printable, QuietButton } from '#dashboard/ui/text.tsx';
+
+/** The variables of a stack are for its compose files. */
+type Owner = { stack: string; service?: undefined } | { stack: string | undefined; service: string };
+
+export interface Variable {
+  name: string;
+  /** Absent if it is secret. */
+  value?: string;
+  origin: ReactNode;
+  /** Absent if it is changed elsewhere. */
+  allows?: 'change' | 'removal';
+}
+
+interface VariablesProps {
+  title: string;
+  note: string;
+  owner: Owner;
+  variables: readonly Variable[];
+  /** Reads the secret values, which is audited. The caller's `key` must change with them. */
+  reveal: () => Promise<Partial<Record<string, string>>>;
+}
+
+export function Variables({ title, note, owner, variables, reveal }: VariablesProps) {
+  const shown = useMutation({ mutationFn: reveal, gcTime: 0 });
+  const hasSecrets = useMay('stackVariables', owner.stack) && variables.some(({ allows, value }) => allows && value === undefined);
+  const valueOf = ({ name, value }: Variable) => value ?? (shown.data && Object.hasOwn(shown.data, name) ? shown.data[name] : undefined);
+  const actions = (
+    <div className="row">
+      {hasSecrets && (
+        <QuietButton onClick={() => (shown.data ? shown.reset() : shown.mutate())}>{shown.data ? 'Hide' : 'Show'} the values</QuietButton>
+      )}
+      <Change owner={owner} label="Add a variable" />
+    </div>
+  );
+  return (
+    <Section title={title} note={note} actions={actions}>
+      {shown.error && <Failure error={shown.error} />}
+      <Table
+        label="variables"
+        rows={variables}
+        keyOf={({ name }) => name}
+        textOf={({ name }) => name}
+        empty={<Empty title="No variables yet" />}
+        columns={[
+          { title: 'Name', cell: ({ name }) => <code>{name}</code> },
+          { title: 'Value', cell: (one) => <code className="muted">{printable(valueOf(one) ?? 'hidden')}</code> },
+          { title: 'Origin', kind: 'detail', cell: ({ origin }) => <span className="muted">{origin}</span> },
+          {
+            title: 'Actions',
+            kind: 'actions',
+            cell: (one) => (
+              <>
+                {one.allows && <Change owner={owner} label="Change" name={one.name} value={valueOf(one)} />}
+                {one.allows === 'removal' && (
+                  <Action label="Remove" look="danger" title={`Remove ${one.name}`} {...changeOf(owner, one.name, null)} />
+                )}
+              </>
+            ),
+          },
+        ]}
+      />
+    </Section>
+  );
+}
+
+/** Returns the part of an `Action` that sets a variable, or with null removes it. */
+function changeOf({ stack, service }: Owner, name: string, value: string | null) {
+  const verb = value === null ? 'unset' : 'set';
+  return service === undefined
+    ? ({
+        operation: 'setStackVariables',
+        input: { stack: stack ?? '', setVariables: { [name]: value } },
+        stack,
+        command: ctl('stack', `${verb}-env`, stack ?? '', name),
+      } as const)
+    : ({
+        operation: 'changeService',
+        input: { service, variables: { [name]: value } },
+        stack,
+        command: ctl('env', verb, service, name),
+      } as const);
+}
+
+function Change({ owner, label, name, value = '' }: { owner: Owner; label: string; name?: string; value?: string | undefined }) {
+  const { values, bind, reset } = useFields({ name: name ?? '', value });
+  return (
+    <Action
+      label={label}
+      title={name === undefined ? `Add a variable to ${owner.service ?? owner.stack}` : `Change ${name}`}
+      isIncomplete={values.name.trim() === '' || values.value === value}
+      onOpen={reset}
+      onClose={reset}
+      {...changeOf(owner, values.name.trim(), values.value)}
+    >
+      {name === undefined && <TextField label="Name" required {...bind('name')} />}
+      <TextArea label="Value" rows={2} {...bind('value')} />
+    </Action>
+  );
+}

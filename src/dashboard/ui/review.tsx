@@ -1,0 +1,136 @@
+// What the controller would make of a change, while the user edits it.
+import { keepPreviousData, useQuery } from '@tanstack/react-query';
+import { type ReactNode, useEffect, useState } from 'react';
+import { call } from '#dashboard/api/client.ts';
+import type { InputOf, OperationName, ProgressOf } from '#dashboard/api/types.ts';
+import { Changes, type Preview } from './changes.tsx';
+import { Empty, Failure, Loaded, Notice, Section } from './layout.tsx';
+import { Paragraph, printable, Status, wordsOf } from './text.tsx';
+
+export type StackEvent = ProgressOf<'editStack'>;
+export type Finding = Extract<StackEvent, { type: 'finding' }>;
+
+/** The dry run of an operation: another one with the same input, or itself with `dryRun`. */
+const dryRuns: Partial<Record<OperationName, OperationName>> = {
+  applyDocuments: 'diffDocuments',
+  deployStack: 'diffStack',
+  deployApp: 'diffApp',
+  changeService: 'changeService',
+  editStack: 'editStack',
+  rollbackStack: 'rollbackStack',
+  setStackVariables: 'setStackVariables',
+};
+
+const pauseMs = 600;
+const tones = { refused: 'bad', ignored: 'warn', warning: 'warn', note: 'idle' } as const;
+const fileNameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
+
+/** Returns a text once the user has stopped changing it. */
+export function useSettled(text: string): string {
+  const [settled, setSettled] = useState(text);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(text), pauseMs);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return settled;
+}
+
+export type DryRun = NonNullable<ReturnType<typeof useDryRun>>;
+
+/** Runs the dry run of an operation; undefined if it has none, or without an input. `preview` is that of exactly this input. */
+export function useDryRun<N extends OperationName>(operation: N, input: InputOf<N> | undefined) {
+  const name = dryRuns[operation];
+  const text = name && input ? JSON.stringify(name === operation ? { ...input, dryRun: true } : input) : '';
+  const settled = useSettled(text);
+  const query = useQuery({
+    queryKey: ['dryRun', name, settled],
+    // The findings explain a refusal, so it is a part of the answer.
+    async queryFn({ signal }) {
+      const events: StackEvent[] = [];
+      const onProgress = (event: StackEvent) => events.push(event);
+      const result = await call(name as 'diffStack', JSON.parse(settled), { signal, onProgress }).catch((error: Error) => error);
+      const outcome: Error | Preview | undefined = Array.isArray(result) ? events.find((one) => one.type === 'preview')?.preview : result;
+      return { events, outcome };
+    },
+    enabled: settled !== '',
+    meta: { watch: [] },
+    refetchInterval: false,
+    placeholderData: keepPreviousData,
+    gcTime: 0,
+  });
+  if (text === '') return undefined;
+  const isCurrent = settled === text && !query.isPlaceholderData && query.isFetchedAfterMount;
+  const { events = [], outcome } = (isCurrent && query.data) || {};
+  const preview = outcome instanceof Error ? undefined : outcome;
+  return { query, isCurrent, events, preview, hasPassed: isCurrent && !(outcome instanceof Error) };
+}
+
+/** Returns the findings about a file; undefined while they are those of an earlier text. */
+export function findingsOf(dryRun: DryRun | undefined, path: string): Finding[] | undefined {
+  if (dryRun?.isCurrent === false) return undefined;
+  return (dryRun?.events ?? []).filter((one): one is Finding => one.type === 'finding' && fileNameOf(one.file) === fileNameOf(path));
+}
+
+/** The findings, warnings and notes among the events; refusals first. */
+export function Findings({ events }: { events: readonly StackEvent[] }) {
+  const rows = events.flatMap((event): { kind: keyof typeof tones; text: string; key?: string; place?: string }[] => {
+    if (event.type === 'warning' || event.type === 'note') return [{ kind: event.type, text: event.message }];
+    if (event.type !== 'finding') return [];
+    return [{ kind: event.effect, text: event.why, key: event.what, place: `${fileNameOf(event.file)}:${event.line}` }];
+  });
+  if (rows.length === 0) return null;
+  const order = Object.keys(tones);
+  return (
+    <ul className="card list" aria-label="Findings">
+      {rows
+        .sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind))
+        .map(({ kind, text, key = '', place }, at) => (
+          <li key={at}>
+            <div className="row">
+              <Status tone={tones[kind]}>{wordsOf(kind)}</Status>
+              <code className="grow">{printable(key)}</code>
+              <small className="muted">{place}</small>
+            </div>
+            <Paragraph className="muted" text={printable(text)} />
+          </li>
+        ))}
+    </ul>
+  );
+}
+
+/** The preview of a dry run or its refusal, and the findings. `isBrief`: without the keys that are only ignored or noted. */
+export function Outcome({
+  dryRun: { query, isCurrent },
+  isBrief,
+  children,
+}: {
+  dryRun: DryRun;
+  isBrief?: boolean;
+  children: (preview: Preview) => ReactNode;
+}) {
+  return (
+    <Loaded query={query}>
+      {({ events, outcome }) => (
+        <div className="column" aria-busy={!isCurrent}>
+          {outcome instanceof Error ? <Failure error={outcome} /> : outcome && children(outcome)}
+          <Findings events={events.filter((one) => !isBrief || one.type !== 'finding' || one.effect === 'refused')} />
+        </div>
+      )}
+    </Loaded>
+  );
+}
+
+/** Beside an editor: the changed records, and the host access that they need. `empty` and `hint`: while there is nothing to check. */
+export function Review({ dryRun, empty, hint }: { dryRun: DryRun | undefined; empty: string; hint: string }) {
+  const summary = ({ changes, host_access: requests }: Preview) => (
+    <>
+      <Changes changes={changes.map(({ action, id, kind }) => ({ action, subject: `${kind}/${id}` }))} />
+      {requests.map(({ id, service, access }) => (
+        <Notice key={id} tone="warn" title={`${service} needs a grant of host access`}>
+          <code>{printable(access.join(', '))}</code>
+        </Notice>
+      ))}
+    </>
+  );
+  return <Section title="Review">{dryRun ? <Outcome dryRun={dryRun}>{summary}</Outcome> : <Empty title={empty}>{hint}</Empty>}</Section>;
+}

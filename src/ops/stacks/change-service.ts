@@ -1,0 +1,212 @@
+// Changes the environment variables, domains and databases of one service where the change lasts: in the record of its stack, which each
+// deployment adds to the compose files, or else in its own record.
+// Guarantees: no message has the value of a variable.
+import { PhotonError } from '#model/core/errors.ts';
+import type { Deployment, Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
+import { requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
+import { isServiceVariable, serviceVariable } from '#model/stacks/rules.ts';
+import type { AgentsContext } from '#ops/core/agents.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
+import { checkHostName } from '#ops/ingress/dns.ts';
+import { applyRecords, diffRecords } from '#ops/records/apply.ts';
+import type { ChangeEvent, DryRun } from './events.ts';
+import { type Content, readContent, readStackRecord } from './record.ts';
+import { redeploy, subjectOf } from './redeploy.ts';
+import { checkChange, readValid } from '#ops/store/change.ts';
+import type { Written } from '#ops/store/written.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import { manifestOf } from '#ops/write/manifest.ts';
+import { parse } from '#ops/write/parsers.ts';
+import { isOfDatabase, jobNameOf } from '#plan/databases/records.ts';
+
+/** What changes. Null removes an entry. */
+interface Changes {
+  variables?: Record<string, string | null> | undefined;
+  /** By host name. Default of `port`: that of the service's other domains, or its main one. */
+  domains?: Record<string, { port?: number | undefined } | null> | undefined;
+  /** By the environment variable that gets the URL. */
+  databases?: Record<string, { server: string; name?: string | undefined } | null> | undefined;
+}
+
+/** The input of `changeService`. */
+export interface ChangeInput extends Changes, Consent, DryRun {
+  service: string;
+}
+
+type ChangeContext = AgentsContext & SecretsContext;
+type Changing = AsyncGenerator<ChangeEvent, Written[]>;
+type Route = NonNullable<Service['routes']>[number];
+
+/**
+ * Sets or removes environment variables, domains and databases of a service. For a service of compose files, the change is a deployment
+ * that later ones keep, and only what was added in this way can be removed. Throws `not_found`, `invalid_argument`, and as `deployStack`.
+ * @role deployer for stacks, changes, secret
+ */
+export async function* changeService(context: ChangeContext, input: ChangeInput): Changing {
+  const { databases = {}, domains = {}, service: name, variables = {}, ...options } = input;
+  const { modRevision, record: service } = await readValid(context, 'service', [name]);
+  const changes = { databases, domains, variables };
+  checkChanges(service, changes);
+  const guarded = service.routes?.find((route) => route.basic_auth ?? route.forward_auth ?? route.allow);
+  for (const host of guarded ? Object.keys(domains).filter((one) => domains[one]) : [])
+    yield {
+      type: 'warning',
+      message: `${host} is open to every client: it does not get the access rules of ${guarded?.host ?? 'the other routes'}`,
+    };
+  const stack = service.stack === undefined ? undefined : await readStackRecord(context, service.stack);
+  const kept = stack?.deployments && (await readContent(context, stack));
+  if (stack && kept && (await isInFiles(context, stack.stack, kept.content, name)))
+    return yield* changeInStack(context, { record: stack, ...kept }, service, changes, options);
+  if (Object.values(variables).some((value) => value !== null))
+    yield { type: 'warning', message: `Every viewer can read the environment variables of ${name}. For a password, use a secret` };
+  const record = changedRecord(service, changes);
+  checkChange('service', [name], record);
+  const records = { contents: [], manifests: [{ ...manifestOf(context, record, 'the change'), readAt: modRevision, isStored: true }] };
+  const { dryRun, ...consent } = options;
+  const preview = { ...(await diffRecords(context, records, consent)), warnings: [] };
+  if (dryRun) {
+    yield { type: 'preview', preview };
+    return [];
+  }
+  yield { type: 'planned', changes: preview.changes };
+  const written = await applyRecords(context, records, consent);
+  yield { type: 'written', records: written };
+  return written;
+}
+
+type AllChanges = { [Field in keyof Changes]-?: NonNullable<Changes[Field]> };
+
+const removedIn = (changes: Readonly<Record<string, unknown>>): string[] => Object.keys(changes).filter((key) => changes[key] === null);
+const isRoot = ({ path = '/' }: Route): boolean => path === '/';
+
+function refusal({ name }: Service, problem: string, next?: string): PhotonError {
+  return new PhotonError('invalid_argument', `${problem}; nothing was written`, { where: `service/${name}`, next });
+}
+
+function checkChanges(service: Service, { databases, domains, variables }: AllChanges): void {
+  const { name, routes = [], run } = service;
+  if (isOfDatabase(service)) throw refusal(service, 'it belongs to a managed database');
+  if (!run && Object.keys({ ...variables, ...databases }).length > 0) throw refusal(service, 'it has no run, so no environment variables');
+  if (!Object.keys(variables).every((one) => isServiceVariable(serviceVariable(name, one))))
+    throw refusal(service, 'the name of a variable has only letters, digits, underscores, dots and hyphens');
+  for (const { env = '', name: secret } of run?.secrets ?? [])
+    if (typeof ownField(variables, env) === 'string' && ownField(databases, env) !== null)
+      throw refusal(service, `${env} comes from the secret ${secret}`, 'Change that secret, or take the database from the service');
+  for (const [host, domain] of Object.entries(domains)) {
+    checkHostName(host);
+    if (domain && service.kind === 'job') throw refusal(service, 'a job has no domains');
+    if (domain && routes.some((route) => route.host === host && isRoot(route))) throw refusal(service, `it has the domain ${host} already`);
+  }
+}
+
+/** Returns the routes and databases of a record, or of its overrides, after the changes. */
+function changedLists(service: Service, before: Pick<Service, 'databases' | 'routes'>, { databases, domains }: AllChanges) {
+  const usual = service.routes?.find((route) => route.host !== undefined && isRoot(route));
+  const main = service.ports[service.protocol];
+  const lists = {
+    routes: [
+      ...(before.routes ?? []).filter(({ host = '' }) => ownField(domains, host) !== null),
+      ...Object.entries(domains).flatMap(([host, one]) => {
+        const port = one?.port ?? usual?.port ?? (usual || service.protocol !== 'tcp' ? main : undefined);
+        // In a record, a route names only an extra port.
+        return one ? { host, ...(port !== undefined && (before !== service || port !== main) && { port }) } : [];
+      }),
+    ],
+    databases: [
+      ...(before.databases ?? []).filter(({ env }) => !Object.hasOwn(databases, env)),
+      ...Object.entries(databases).flatMap(([env, one]) => (one ? { server: one.server, env, ...(one.name && { name: one.name }) } : [])),
+    ],
+  };
+  return Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0)) as Partial<typeof lists>;
+}
+
+/** Returns the first entry that the changes remove, but that is not there. */
+function firstMissing(
+  { databases = [], routes = [] }: Pick<Service, 'databases' | 'routes'>,
+  names: readonly string[],
+  changes: AllChanges,
+) {
+  const missing = (what: string, removed: Readonly<Record<string, unknown>>, present: readonly unknown[]): string[] =>
+    removedIn(removed).flatMap((key) => (present.includes(key) ? [] : `the ${what} ${key}`));
+  return [
+    ...missing('variable', changes.variables, names),
+    ...missing(
+      'domain',
+      changes.domains,
+      routes.map(({ host }) => host),
+    ),
+    ...missing(
+      'database of',
+      changes.databases,
+      databases.map(({ env }) => env),
+    ),
+  ][0];
+}
+
+function changedRecord(service: Service, changes: AllChanges): Service {
+  const { after = [], databases: _databases, routes: _routes, run, ...others } = service;
+  const missing = firstMissing(service, Object.keys(run?.env ?? {}), changes);
+  if (missing !== undefined) throw refusal(service, `it does not have ${missing}`);
+  const { env, secrets, ...rest } = run ?? {};
+  // `planDatabases` adds these again for the databases that stay.
+  const requests = requestedDatabasesOf(service).filter((one) => Object.hasOwn(changes.databases, one.env));
+  const uses = secrets?.filter((use) => !requests.some((one) => one.env === use.env && urlSecretOf(one).name === use.name)) ?? [];
+  const jobs = after.filter((job) => !requests.some((one) => jobNameOf(one) === job));
+  const values = Object.entries({ ...env, ...changes.variables }).filter(
+    (one): one is [string, string] => one[1] !== null && !ownField(changes.databases, one[0]),
+  );
+  return {
+    ...others,
+    ...changedLists(service, service, changes),
+    ...(jobs.length > 0 && { after: jobs }),
+    ...(run && {
+      run: { ...rest, ...(values.length > 0 && { env: Object.fromEntries(values) }), ...(uses.length > 0 && { secrets: uses }) },
+    }),
+  };
+}
+
+/** Checks whether a deployment would replace the record of a service. Manifests can add others to a stack. */
+async function isInFiles(context: ChangeContext, stack: string, { bundle, variables }: Content, service: string): Promise<boolean> {
+  const built = new Set(Object.keys(bundle.built ?? {}));
+  const { findings, project } = await parse(context, 'compose', bundle, { stack, built, clusterVariables: variables });
+  return project.services.has(service) || findings.some(({ effect }) => effect === 'refused');
+}
+
+async function* changeInStack(
+  context: ChangeContext,
+  { content, deployment, record }: { record: Stack; content: Content; deployment: Deployment },
+  service: Service,
+  changes: AllChanges,
+  options: Consent & DryRun,
+): Changing {
+  const [{ name }, { overrides: all = {}, stack }] = [service, record];
+  const before = (ownField(all, name) ?? {}) as ServiceOverrides;
+  const prefix = serviceVariable(name, '');
+  const names = record.variables?.names.flatMap((one) => (one.startsWith(prefix) ? one.slice(prefix.length) : [])) ?? [];
+  const missing = firstMissing(before, names, changes);
+  if (missing !== undefined) throw refusal(service, `${missing} was not added in the cluster`, whereToChange(record));
+  const own = changedLists(service, before, changes) as ServiceOverrides;
+  const overrides = Object.fromEntries(Object.entries({ ...all, [name]: own }).filter(([, one]) => Object.keys(one).length > 0));
+  checkChange('stack', [stack], { ...record, overrides });
+  const setVariables = Object.fromEntries(Object.entries(changes.variables).map(([one, value]) => [serviceVariable(name, one), value]));
+  const others = [
+    ...Object.keys(changes.domains).map((host) => `domain ${host}`),
+    ...Object.keys(changes.databases).map((env) => `database ${env}`),
+  ];
+  const origin = {
+    type: others.length > 0 ? 'overrides' : 'variables',
+    subject: subjectOf([...others, ...Object.keys(setVariables)]),
+  } as const;
+  const jobs = requestedDatabasesOf({ ...service, databases: own.databases ?? [] }).filter(({ env }) => ownField(changes.databases, env));
+  const input = { ...options, stack, bundle: content.bundle, basedOn: deployment.number, origin, setVariables };
+  return yield* redeploy(context, content, input, { type: 'edit', seen: {}, changed: [], overrides, jobs: jobs.map(jobNameOf) });
+}
+
+/** Says how to change what a service has from the source of its stack. */
+function whereToChange({ source, stack }: Stack): string {
+  if (source?.git)
+    return `Change it in the repository, or with: photoncloud-ctl stack deploy ${stack} --from ${source.git.url} --host HOST`;
+  const edit = `Change it in the compose files: photoncloud-ctl stack edit ${stack}`;
+  return source?.template ? `${edit}. To change the host name of the app: photoncloud-ctl app update ${stack} --host HOST` : edit;
+}

@@ -1,0 +1,43 @@
+// Decides whether the addresses of a host name lead to the cluster. Pure.
+// Guarantees: the result does not show whether a name has a private address outside the cluster.
+import { addressKindOf, normalizedIp } from '#model/core/address.ts';
+
+/** What the DNS says about a host name. */
+export interface DomainCheck {
+  /**
+   * `cluster`: all of its addresses are those of ingress nodes. `elsewhere`: it has another public one, which may be a load balancer.
+   * `missing`: it has neither kind. `local`: ingress nodes announce it by mDNS. `unknown`: the DNS has failed.
+   */
+  state: 'cluster' | 'elsewhere' | 'missing' | 'local' | 'unknown';
+  /** What was found, and what to do. */
+  message: string;
+}
+
+/** fc00::/7, 10/8, 100.64/10, 172.16/12, 192.168/16 and 198.18/15. */
+const privateAddress = /^(f[cd]|(10|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])|172\.(1[6-9]|2\d|3[01])|192\.168|198\.1[89])\.)/;
+
+const isPublic = (address: string): boolean => addressKindOf(address) === 'unicast' && !privateAddress.test(address);
+
+/** Compares the addresses of a name with `own`, those of the ingress nodes. `found`: undefined if the DNS has failed. */
+export function compareAddresses(host: string, found: readonly string[] | undefined, own: readonly string[]): DomainCheck {
+  if (own.length === 0) return { state: 'unknown', message: `no node has the role ingress, so none serves ${host}` };
+  if (!found)
+    return { state: 'unknown', message: `could not look up ${host}: the DNS server has failed or timed out. Check it again later` };
+  const normalized = (all: readonly string[]): string[] => [...new Set(all.flatMap((one) => normalizedIp(one) ?? []))];
+  const ours = normalized(own);
+  const { inside = [], outside = [] } = Object.groupBy(normalized(found), (one) => (ours.includes(one) ? 'inside' : 'outside'));
+  const others = outside.filter(isPublic).join(', ');
+  const target = ours.some(isPublic)
+    ? ours.filter(isPublic).join(', ')
+    : `${ours.join(', ')}, or to the router that forwards ports 80 and 443 there`;
+  if (others !== '')
+    return {
+      state: 'elsewhere',
+      message: `${host} resolves to ${others}, not to an ingress node. Unless that is your load balancer, point it to ${target}`,
+    };
+  if (inside.length > 0) return { state: 'cluster', message: `${host} resolves to ${inside.join(', ')}` };
+  return {
+    state: 'missing',
+    message: `${host} has no public address, and none of an ingress node. Add a DNS record that points to ${target}`,
+  };
+}

@@ -70,6 +70,7 @@ setup-all: setup ## Also install what only `make test-all` needs, as root. Needs
 	@node e2e/machines/systems.ts all
 	@e2e/machines/apt.sh >/dev/null
 	@e2e/conda.sh
+	@e2e/victoria-logs.sh >/dev/null
 
 test-all: setup-all ## Run the checks and all tests that have not passed on this tree, as root. Needs micromamba
 	node e2e/run-all.ts all

@@ -26,6 +26,7 @@ import {
   createSigner,
   reportPush,
   reportVolume,
+  sendLogBatch,
   type SignerOptions,
 } from '#api/signer-client.ts';
 import { reachRepository } from '#api/repository-client.ts';
@@ -67,6 +68,7 @@ import { findCaddyUid, prepareCaddyUser } from '#agent/ingress/user.ts';
 import { floatingNetwork } from '#agent/ingress/floating-network.ts';
 import { hostChecks } from '#agent/ingress/host-checks.ts';
 import { handOnWaiting } from '#agent/ingress/listeners.ts';
+import { LogForwarder } from './logs/forwarder.ts';
 import { LogFiles } from './processes/log-file.ts';
 import { LocalStarter } from './processes/supervisor.ts';
 import { isAgentUnit } from './processes/transient-units.ts';
@@ -136,7 +138,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const [policy, facts] = [await openPolicy(config), await machineFacts()];
   const [usage, queue] = [usageMeterOf(config, facts, drivers), new BuildQueue(systemClock)];
   const api =
-    asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, facts, log, outputs, policy, queue, usage }));
+    asking && (await openApi(config, { ...own, asking, credentials, drivers, engines, facts, files, log, outputs, policy, queue, usage }));
   const findCopy = copyFinder(storeOf(engines, 'volumes'), facts.machineId);
   const forOrders = { ...handlerPartsOf(config, drivers, asking), ...ids, ...own, ...facts, api: api?.api, credentials, files, log };
   return {
@@ -202,6 +204,7 @@ function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking:
 interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'store' | 'usage'> {
   engines: Engines;
   facts: MachineFacts;
+  files: StateFiles;
   outputs: LogFiles;
   queue: BuildQueue;
 }
@@ -245,7 +248,9 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
   try {
     const onOrders = (tools: OrderTools): void => [volumes, builds].forEach((one) => one.useOrders(tools));
     const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules, onOrders });
-    return { ...images, api, logs, apiPort: api.port, tunnels: api.tunnels, volumes, keepLogs: logs.keep.bind(logs) };
+    const ports = { ...parts, clock: systemClock, random: systemRandom, paths: pathsOf(config.data_dir) };
+    const forwarder = new LogForwarder({ ...ports, logs, send: (streams) => sendLogBatch(asking, streams) });
+    return { ...images, api, logs, forwarder, apiPort: api.port, tunnels: api.tunnels, volumes, keepLogs: logs.keep.bind(logs) };
   } catch (error) {
     log.error({ err: error }, 'could not serve the API: people cannot read logs or use other functions here');
     logs.close();

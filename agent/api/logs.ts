@@ -4,28 +4,19 @@
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { Slices } from '#platform/time/time-slices.ts';
-import type { GoneInstance, LogItem, LogLine, LogQuery } from '#api/agent-protocol.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import type { LogItem, LogLine, LogQuery } from '#api/agent-protocol.ts';
+import type { LogRequest, LogSource } from '#agent/logs/source.ts';
 import { refuse } from '#api/clients/gate.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
 
-export interface LogRequest {
-  service: string;
-  instanceId: string;
-  query: LogQuery;
-}
-
-/** The output of a node's instances. */
-export interface LogSource {
-  /** Returns the requested output, which ends when the signal fires; undefined if there is none. */
-  read(asked: LogRequest, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
-  /** Lists the deleted instances with this name, or of the service with this name. */
-  gone(name: string): Promise<GoneInstance[]>;
-}
-
 const patienceMs = 300_000;
 /** Shows that the connection is alive while there is no output. */
 const emptyLineEveryMs = 15_000;
+
+/** Lines of stdout and stderr are not in the exact order of their times. */
+const disorderMs = 1000;
 
 /** Of all clients together: their requests must not delay the agent's own work. */
 const slices = new Slices();
@@ -57,14 +48,14 @@ export async function answerLogs(
 async function sendLogs(response: ServerResponse, source: LogSource, asked: LogRequest): Promise<boolean> {
   const gone = new AbortController();
   response.once('close', () => gone.abort());
-  const { grep, tail } = asked.query;
+  const { grep, tail, untilMs } = asked.query;
   const open = (query: LogQuery) => source.read({ ...asked, query }, gone.signal);
   let query = asked.query;
-  if (grep !== undefined && tail !== undefined) {
+  if ((grep ?? untilMs) !== undefined && tail !== undefined) {
     const { tail: _tail, ...rest } = query;
     const before = await open({ ...rest, follow: false });
     if (!before) return false;
-    const after = await positionBefore(before, grep, tail);
+    const after = await positionBefore(before, asked.query, tail);
     query = { ...rest, ...(after !== undefined && { after }) };
   }
   const found = await open(query);
@@ -74,9 +65,9 @@ async function sendLogs(response: ServerResponse, source: LogSource, asked: LogR
   const alive = setInterval(() => response.writableNeedDrain || response.write('\n'), emptyLineEveryMs);
   try {
     for await (const items of found) {
-      const text = await slices.run(() => items.flatMap((item) => (matches(item, grep) ? `${JSON.stringify(item)}\n` : [])).join(''));
+      const text = await slices.run(() => items.flatMap((item) => (matches(item, query) ? `${JSON.stringify(item)}\n` : [])).join(''));
       if (text !== '' && !response.write(text)) await drained(response, gone.signal);
-      if (gone.signal.aborted) break;
+      if (gone.signal.aborted || isPast(items, query)) break;
     }
   } finally {
     clearInterval(alive);
@@ -85,23 +76,35 @@ async function sendLogs(response: ServerResponse, source: LogSource, asked: LogR
   return true;
 }
 
-function matches(item: LogItem, grep: string | undefined): boolean {
-  return grep === undefined || !('text' in item) || item.text.includes(grep);
+const isAfter = (item: LogItem | undefined, ms: number | undefined): boolean =>
+  ms !== undefined && item !== undefined && 'time' in item && (parseTimestamp(item.time) ?? 0) > ms;
+
+/** The filter is a plain text: with a pattern, one line could cost the agent minutes. */
+function matches(item: LogItem, { grep = '', untilMs }: LogQuery): boolean {
+  return !('text' in item) || (item.text.includes(grep) && !isAfter(item, untilMs));
 }
 
-/** Returns the position before the last `tail` lines with this text; undefined if there are fewer. */
-async function positionBefore(found: AsyncGenerator<LogItem[]>, grep: string, tail: number): Promise<string | undefined> {
+/** Checks whether all lines after these are too late for the query. */
+function isPast(items: readonly LogItem[], { untilMs }: LogQuery): boolean {
+  return untilMs !== undefined && isAfter(items.at(-1), untilMs + disorderMs);
+}
+
+/** Returns the position before the last `tail` lines that match; undefined if there are fewer. */
+async function positionBefore(found: AsyncGenerator<LogItem[]>, query: LogQuery, tail: number): Promise<string | undefined> {
   const before: (string | undefined)[] = [];
   let last: LogLine | undefined;
   const note = (items: readonly LogItem[]): void => {
     for (const item of items) {
       if (!('text' in item)) continue;
-      if (item.text.includes(grep)) before.push(last?.at);
+      if (matches(item, query)) before.push(last?.at);
       if (before.length > tail) before.shift();
       last = item;
     }
   };
-  for await (const items of found) await slices.run(() => note(items));
+  for await (const items of found) {
+    await slices.run(() => note(items));
+    if (isPast(items, query)) break;
+  }
   return before.length < tail ? undefined : tail === 0 ? last?.at : before[0];
 }
 

@@ -3,6 +3,7 @@
 // paths: a controller decides with the same ones whether it passes a request on.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
+import type { LogSource } from '#agent/logs/source.ts';
 import type { DebugSessions } from '#agent/apps/debug/sessions.ts';
 import {
   externalNetworksPath,
@@ -31,7 +32,7 @@ import { answerArchive, type ArchiveSink } from './archives.ts';
 import { answerBuilds, type BuildSource } from './builds.ts';
 import { answerGit } from './git.ts';
 import { answerImages, type ImageSource } from './images.ts';
-import { answerGone, answerLogs, type LogSource } from './logs.ts';
+import { answerGone, answerLogs } from './logs.ts';
 import { answerPaths, answerSystem, type MachineSource } from './machine.ts';
 import type { Tunnels } from './tunnels.ts';
 import { answerCalls, answerUsage, type UsageSource } from './usage.ts';

@@ -30,7 +30,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import { registerClient } from '#api/clients/register.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
-import type { LogSource } from './logs.ts';
+import type { LogSource } from '#agent/logs/source.ts';
 import { type AgentApi, openAgentApi } from './server.ts';
 
 const store = new MemoryStore(systemClock).client('test');

@@ -9,7 +9,7 @@ import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import type { LogFiles } from '#agent/processes/log-file.ts';
 import { LogArchive } from '#agent/logs/log-archive.ts';
-import type { LogRequest, LogSource } from './logs.ts';
+import type { LogRequest, LogSource } from '#agent/logs/source.ts';
 
 /** Name of the agent's own output among those of processes. */
 export const agentLog = 'agent';
@@ -36,14 +36,18 @@ export class NodeLogs implements LogSource {
   async read(asked: LogRequest, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const { instanceId, query, service } = asked;
     const readKept = (rest: LogQuery) => this.#archive.read(service, instanceId, rest, signal);
-    const current = await this.#readCurrent(asked, signal);
-    return current ? continueAfterRemoval(current, query, readKept) : readKept(query);
+    const readCurrent = async (rest: LogQuery) => {
+      const current = await this.#readCurrent({ ...asked, query: rest }, signal);
+      return current && continueAfterRemoval(current, rest, readKept);
+    };
+    const endedMs = await this.#archive.endOf(service, instanceId, query, signal);
+    return endedMs === undefined ? ((await readCurrent(query)) ?? readKept(query)) : keptAndCurrent(query, endedMs, readKept, readCurrent);
   }
 
   async gone(name: string): Promise<GoneInstance[]> {
-    if (name !== ownPrograms) return this.#archive.list(name);
+    if (name !== ownPrograms) return this.#archive.list(name.split(','));
     const own = (await this.#processes.names()).filter((one) => !one.startsWith(appProcessPrefix));
-    return own.map((id) => ({ service: ownPrograms, instance_id: id, ended_at: timestamp(this.#clock.now()) }));
+    return own.map((id) => ({ service: ownPrograms, instance_id: id, started_at: timestamp(0), ended_at: timestamp(this.#clock.now()) }));
   }
 
   /** Archives the output of an instance. Call before the container or the process is removed. Never rejects. */
@@ -65,11 +69,25 @@ export class NodeLogs implements LogSource {
   }
 }
 
+type Read = (query: LogQuery) => Promise<AsyncGenerator<LogItem[]> | undefined>;
+
+/** Yields the archived output, which ends at `endedMs`, and that of a later container or process of the same instance, as after a boot. */
+async function* keptAndCurrent(query: LogQuery, endedMs: number, readKept: Read, readCurrent: Read): AsyncGenerator<LogItem[]> {
+  const { after: _after, ...rest } = query;
+  // Until its removal, a container has the same lines as the archive.
+  const later = { ...rest, sinceMs: Math.max(endedMs + 1, query.sinceMs ?? 0) };
+  let { tail } = query;
+  if (tail !== undefined)
+    for await (const items of (await readCurrent({ ...later, follow: false })) ?? []) tail -= items.filter((item) => 'at' in item).length;
+  yield* (await readKept({ ...query, ...(tail !== undefined && { tail: Math.max(0, tail) }) })) ?? [];
+  yield* (await readCurrent(later)) ?? [];
+}
+
 /** Yields `current`. If that throws `not_found` because its container is removed, yields the remaining lines from the archive. */
 export async function* continueAfterRemoval(
   current: AsyncGenerator<LogItem[]>,
   query: LogQuery,
-  readKept: (rest: LogQuery) => Promise<AsyncGenerator<LogItem[]> | undefined>,
+  readKept: Read,
 ): AsyncGenerator<LogItem[]> {
   let rest = query;
   try {

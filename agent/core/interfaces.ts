@@ -113,6 +113,8 @@ export interface AgentInterfaces extends BasePorts {
   sidecarProgram?: string;
   /** Keeps the output of an instance before its unit is removed. Never rejects. */
   keepLogs?: (service: string, instanceId: string) => Promise<void>;
+  /** Sends output to the cluster's receiver of logs; absent if the agent serves no API. */
+  forwarder?: Part & { conditions(): ConditionView[] };
   /** Learns in each pass which instances people can reach through this agent. */
   tunnels?: Part;
   /** Learns which instances run here. */

@@ -36,23 +36,22 @@ test('the output of an instance that was created twice is one text, and a follow
   assert.deepEqual(await read({ after: '7-999' }), []);
   assert.deepEqual(await read({ tail: 3 }), all.slice(-3));
   assert.deepEqual(await read({ sinceMs: 990_000 }), all.slice(990));
-  assert.deepEqual(
-    (await archive.list('web')).map(({ instance_id: id }) => id),
-    ['web-0'],
-  );
+  assert.deepEqual(await archive.list(['db', 'web']), [
+    { service: 'web', instance_id: 'web-0', started_at: timestamp(0), ended_at: timestamp(clock.now()) },
+  ]);
   assert.equal(await archive.read('web', 'web-1', { follow: false }, signal), undefined);
 });
 
 test('output that can not be read is lost without an error; old and incomplete files are deleted', async () => {
   await archive.keep('web', 'web-2', () => Promise.reject(new Error('the engine does not answer')));
   await archive.keep('web', 'web-3', () => Promise.resolve(undefined));
-  assert.deepEqual(await archive.list('web-2'), []);
+  assert.deepEqual(await archive.list(['web-2']), []);
   writeFileSync(join(dir, `old~old-0~${clock.now()}.gz.tmp`), 'half');
   await archive.prune();
   assert.equal(readdirSync(dir).length, 3);
   await clock.advance(4_000_000);
   await archive.prune();
-  assert.deepEqual(await archive.list('web'), []);
+  assert.deepEqual(await archive.list(['web']), []);
   assert.deepEqual(readdirSync(dir), []);
 });
 

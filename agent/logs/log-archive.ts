@@ -30,8 +30,8 @@ type Reader = (query: LogQuery, signal: AbortSignal) => Promise<AsyncIterable<Lo
 
 const patienceMs = 30_000;
 const batchLines = 200;
-/** `SERVICE~INSTANCE~ENDED.gz`, with the end in ms since 1970. */
-const namePattern = /^([a-z0-9-]+)~([a-z0-9-]+)~(\d+)\.gz$/;
+/** `SERVICE~INSTANCE~STARTED~ENDED.gz`, with the time of the earliest line and the end in ms since 1970. */
+const namePattern = /^([a-z0-9-]+)~([a-z0-9-]+)~(\d+)~(\d+)\.gz$/;
 const incompletePattern = /~(\d+)\.gz\.tmp$/;
 
 export class LogArchive {
@@ -50,12 +50,13 @@ export class LogArchive {
     if (keepBytes === 0) return;
     const late = new AbortController();
     const timer = clock.after(patienceMs, () => late.abort());
-    const path = join(dir, `${service}~${instanceId}~${clock.now()}.gz`);
+    const endedMs = clock.now();
+    const pathOf = (startedMs: number): string => join(dir, `${service}~${instanceId}~${startedMs}~${endedMs}.gz`);
     try {
-      await this.#turns.add(() => this.#write(path, read, late.signal), { signal: late.signal });
+      await this.#turns.add(() => this.#write(pathOf, endedMs, read, late.signal), { signal: late.signal });
     } catch (thrown) {
       log.warn({ err: thrown, instance: instanceId }, 'could not keep the output of an instance that is gone');
-      await rm(`${path}.tmp`, { force: true }).catch(() => undefined);
+      await rm(`${pathOf(endedMs)}.tmp`, { force: true }).catch(() => undefined);
     } finally {
       timer.cancel();
     }
@@ -63,21 +64,29 @@ export class LogArchive {
 
   /** Returns the archived output of an instance; undefined if there is none. */
   async read(service: string, instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
-    const files = (await this.#files())
-      .filter((file) => file.service === service && file.instanceId === instanceId)
-      .sort((a, b) => a.endedMs - b.endedMs);
+    const files = await this.#filesOf(service, instanceId);
     return files.length === 0 ? undefined : this.#items(files, query, signal);
   }
 
-  /** Returns the instances in the archive with this name, or of the service with this name. */
-  async list(name: string): Promise<GoneInstance[]> {
-    const found = (await this.#files()).filter(({ instanceId, service }) => service === name || instanceId === name);
-    const latest = new Map(found.sort((a, b) => a.endedMs - b.endedMs).map((one) => [one.instanceId, one]));
-    return [...latest.values()].map(({ endedMs, instanceId, service }) => ({
-      service,
-      instance_id: instanceId,
-      ended_at: timestamp(endedMs),
-    }));
+  /** Returns when an instance's archived output ends, in ms since 1970; undefined if none of it is in the query's range. */
+  async endOf(service: string, instanceId: string, { after, sinceMs = 0 }: LogQuery, signal: AbortSignal): Promise<number | undefined> {
+    const files = (await this.#filesOf(service, instanceId)).filter(({ endedMs }) => endedMs >= sinceMs);
+    const endedMs = files.at(-1)?.endedMs;
+    if (after === undefined) return endedMs;
+    for await (const items of this.#read(files, signal))
+      if (items.some((item) => 'at' in item && (item.at === after || isBefore(after, item.at)))) return endedMs;
+    return undefined;
+  }
+
+  /** Returns the instances in the archive with these names, and those of the services with these names. */
+  async list(names: readonly string[]): Promise<GoneInstance[]> {
+    const files = await this.#files(({ instanceId, service }) => names.includes(service) || names.includes(instanceId));
+    const found = new Map<string, GoneInstance>();
+    for (const { endedMs, instanceId, service, startedMs } of files) {
+      const startedAt = found.get(instanceId)?.started_at ?? timestamp(startedMs);
+      found.set(instanceId, { service, instance_id: instanceId, started_at: startedAt, ended_at: timestamp(endedMs) });
+    }
+    return [...found.values()];
   }
 
   /** Deletes what is too old, or too much for the settings or the disk. */
@@ -100,16 +109,21 @@ export class LogArchive {
     }
   }
 
-  async #write(path: string, read: Reader, signal: AbortSignal): Promise<void> {
+  async #write(pathOf: (startedMs: number) => string, endedMs: number, read: Reader, signal: AbortSignal): Promise<void> {
     const output = await read({ follow: false }, signal);
     if (!output) return;
-    const slices = this.#slices;
+    const [slices, incomplete] = [this.#slices, `${pathOf(endedMs)}.tmp`];
+    let startedMs = endedMs;
+    const lineOf = (item: LogItem): string => {
+      if ('time' in item) startedMs = Math.min(startedMs, parseTimestamp(item.time) ?? 0);
+      return `${JSON.stringify(item)}\n`;
+    };
     const lines = async function* (): AsyncGenerator<string> {
-      for await (const items of output) yield await slices.run(() => items.map((item) => `${JSON.stringify(item)}\n`).join(''));
+      for await (const items of output) yield await slices.run(() => items.map(lineOf).join(''));
     };
     makeDirectory(this.#options.dir);
-    await pipeline(lines, createGzip({ level: constants.Z_BEST_SPEED }), createWriteStream(`${path}.tmp`, { mode: 0o600 }), { signal });
-    await rename(`${path}.tmp`, path);
+    await pipeline(lines, createGzip({ level: constants.Z_BEST_SPEED }), createWriteStream(incomplete, { mode: 0o600 }), { signal });
+    await rename(incomplete, pathOf(startedMs));
     await this.prune();
   }
 
@@ -126,6 +140,7 @@ export class LogArchive {
           if (item.at === after) known = count;
           else if (isBefore(item.at, after)) earlier = count;
         }
+      if (after !== undefined && known === undefined && earlier === 0 && count > 0) yield [{ dropped: true }];
       // A container's line can have another position if the reader began in the middle of the output.
       first = Math.max(known ?? earlier, tail === undefined ? 0 : count - tail);
     }
@@ -159,15 +174,20 @@ export class LogArchive {
     }
   }
 
-  async #files(): Promise<ArchivedFile[]> {
+  #filesOf(service: string, instanceId: string): Promise<ArchivedFile[]> {
+    return this.#files((one) => one.service === service && one.instanceId === instanceId);
+  }
+
+  /** Lists files, the oldest first. */
+  async #files(isRequested = (_: Pick<ArchivedFile, 'instanceId' | 'service'>) => true): Promise<ArchivedFile[]> {
     const names = await readdir(this.#options.dir).catch(() => []);
     const found = names.map(async (name) => {
-      const [, service, instanceId, ended] = namePattern.exec(name) ?? [];
-      if (service === undefined || instanceId === undefined) return [];
+      const [, service, instanceId, started, ended] = namePattern.exec(name) ?? [];
+      if (service === undefined || instanceId === undefined || !isRequested({ service, instanceId })) return [];
       const path = join(this.#options.dir, name);
       const size = (await stat(path).catch(() => undefined))?.size;
-      return size === undefined ? [] : [{ path, service, instanceId, endedMs: Number(ended), bytes: size }];
+      return size === undefined ? [] : [{ path, service, instanceId, startedMs: Number(started), endedMs: Number(ended), bytes: size }];
     });
-    return (await Promise.all(found)).flat();
+    return (await Promise.all(found)).flat().sort((a, b) => a.endedMs - b.endedMs);
   }
 }

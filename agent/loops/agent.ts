@@ -188,6 +188,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     secretCache,
     named.saved,
     hooks,
+    interfaces.forwarder,
     cleaner,
     // After `cleaner`, which loads its state first.
     interfaces.pushed?.part({ cleaner, onChange: () => mark('images') }),

@@ -91,7 +91,7 @@ export function createNamedParts(wiring: Wiring) {
     storeEndpoints: common.storeEndpoints,
     session: () => session.current,
     localNames: (before) => localNames.report(before),
-    conditions: () => [saved, reboots, common.wireguard, common.ufw].flatMap((part) => part?.conditions() ?? []),
+    conditions: () => [saved, reboots, common.wireguard, common.ufw, common.forwarder].flatMap((part) => part?.conditions() ?? []),
     onDue: (isHeartbeat) => mark(isHeartbeat ? heartbeatKey : 'report'),
   });
   const session = new NodeSession({

@@ -32,6 +32,8 @@ import * as bodies from '#controller/api/http/request-body.ts';
 import type { SecretsApi } from '#controller/secrets/secrets-api.ts';
 import { denied, type Signing } from '#controller/certificates/sign.ts';
 import { advertised } from '#controller/api/http/tls-listener.ts';
+import type { LogRelay } from '#controller/logs/relay.ts';
+import { batchBytes } from '#plan/logs/forwarding.ts';
 import { isDone } from '#store/commit.ts';
 import type { ImageSource } from '#plan/images/sources.ts';
 
@@ -60,6 +62,7 @@ interface RoutesOptions extends MachineOptions, MachineCallersOptions {
   secrets: SecretsApi;
   keys: KeyApi;
   repositories: Repositories;
+  logs: LogRelay;
 }
 
 type NodeHandler = (caller: NodeCaller, body: unknown, log: Log) => Answer | Promise<Answer>;
@@ -138,6 +141,7 @@ export class MachineRoutes {
     forNodes(paths.debug, (caller, body) => this.#debugged(caller, body));
     forNodes(paths.pushes, (caller, body) => this.#pushed(caller, body));
     forNodes(paths.volumes, (caller, body) => this.#volumeDeleted(caller, body));
+    forNodes(paths.logBatches, (caller, body) => this.#logs(caller, body), { bodyLimit: 4 * batchBytes });
     forNodes(paths.addresses, (caller, body) => this.#addresses(caller, body));
     forNodes(paths.images, (caller, body) => this.#images(caller, body), { bodyLimit: bodies.imagesBytes });
     forNodes(paths.imageSources, (caller, body) => this.#imageSources(caller, body));
@@ -278,6 +282,11 @@ export class MachineRoutes {
     if (!isDone(await this.#options.audit.commit({ writes: [] }, [{ ...act, result: 'done' }])))
       throw new PhotonError('conflict', 'the audit has changed');
     return { status: 204 };
+  }
+
+  async #logs({ nodeId }: NodeCaller, body: unknown): Promise<Answer> {
+    const delivery = await this.#options.logs.pass(nodeId, bodies.readLogBatch(body));
+    return delivery ? { status: 200, body: delivery } : limited;
   }
 
   async #addresses({ nodeId }: NodeCaller, body: unknown): Promise<Answer> {

@@ -6,6 +6,7 @@ import type { Controller } from '#model/core/generated.ts';
 import type { OpContext, StoreInspector } from '#ops/core/context.ts';
 import { explainReason, withDetails } from '#model/explain/reasons.ts';
 import type { StoreRefusal } from '#plan/store/store-trust.ts';
+import { LogRelay } from '#controller/logs/relay.ts';
 import { Vault } from '#store/secrets/vault.ts';
 import { AuthorityWatch } from '#controller/certificates/watch-authorities.ts';
 import { Joining } from '#controller/nodes/join.ts';
@@ -71,7 +72,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const secrets: SecretsApi = new SecretsApi({ ...options, refusals, vault, testTarget: (target) => repositories.test(target) });
   const joining = new Joining({ ...options, known }, signing);
   const repositories = new Repositories({ clock, secrets, vault });
-  const machines = new MachineRoutes({ ...options, known, refusals, signing, secrets, keys, joining, repositories });
+  const logs = new LogRelay({ ...options, vault });
+  const machines = new MachineRoutes({ ...options, known, refusals, signing, secrets, keys, joining, repositories, logs });
   const parts = { know, relay, secrets, keys, refusals, vault, credentials: new Credentials(options), machineRoutes: machines.plugin };
   const people = await createPeopleApi({ ...options, ...parts });
   const listener: Listener = await openListener({

@@ -20,7 +20,7 @@ import { targetIn } from '#model/backups/backups.ts';
 import type { Assignment, BackupRepository, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
-import { internalCa, type LoginTest, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
+import { internalCa, isLogReceiverSecret, type LoginTest, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
 import type { StoreInspector } from '#ops/core/context.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
@@ -37,6 +37,7 @@ import { getRecord } from '#store/read.ts';
 import { currentLogin } from '#store/secrets/logins.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
+import { checkReceiver } from '#controller/logs/receiver.ts';
 import { keepReserve } from '#controller/store/reserve.ts';
 import { checkLogin, tryLogin } from './registry-logins.ts';
 import { denied } from '#controller/certificates/sign.ts';
@@ -200,6 +201,7 @@ export class SecretsApi {
       case 'set': {
         await keepReserve(this.#options.inspector, person);
         const plain = await decryptContent(vault, content);
+        if (isLogReceiverSecret(plain)) await checkReceiver(this.#options, plain.value);
         const login = loginIn(plain);
         const unchecked = login && (await checkLogin(isOperator, login.registry, plain.value));
         return { ...(await vault.put(plain, user, action === 'create')), ...(unchecked !== undefined && { unchecked }) };

@@ -58,8 +58,10 @@ export async function* readItems(request: AgentRequest): AsyncGenerator<LogItem[
 /** Yields the instances that are gone. Throws as `readLines`. */
 export async function* readGone(request: AgentRequest): AsyncGenerator<GoneInstance[]> {
   for await (const lines of readLines(request))
-    yield lines.flatMap(({ ended_at, instance_id, service }) =>
-      typeof ended_at === 'string' && isName(instance_id) && isName(service) ? [{ service, instance_id, ended_at }] : [],
+    yield lines.flatMap(({ ended_at, instance_id, service, started_at }) =>
+      typeof started_at === 'string' && typeof ended_at === 'string' && isName(instance_id) && isName(service)
+        ? [{ service, instance_id, started_at, ended_at }]
+        : [],
     );
 }
 

@@ -1,6 +1,6 @@
 // The protocol of an agent's API, for people's tools. Both sides import this; docs/logs.md and docs/usage.md describe it.
-//   GET /v1/logs/{service}/{instance_id}?after&since&tail&grep&follow → 200, a LogItem as JSON on each line
-//   GET /v1/logs?name=NAME → 200, a GoneInstance as JSON on each line: the one with this name, or those of the service with this name
+//   GET /v1/logs/{service}/{instance_id}?after&since&until&tail&grep&follow → 200, a LogItem as JSON on each line
+//   GET /v1/logs?name=A,B → 200, a GoneInstance as JSON on each line: those with these names, and those of the services with these names
 // tunnel-protocol.ts defines GET /v1/tunnel, image-protocol.ts GET /v1/images, git-protocol.ts GET /v1/git, and build-protocol.ts
 // GET /v1/builds.
 //   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/explain/usage/usage.ts)
@@ -41,6 +41,8 @@ export type LogItem = LogLine | { dropped: true } | { live: true };
 export interface GoneInstance {
   service: string;
   instance_id: string;
+  /** No line is older. */
+  started_at: string;
   ended_at: string;
 }
 
@@ -50,6 +52,8 @@ export interface LogQuery {
   after?: string;
   /** Ms since 1970. */
   sinceMs?: number;
+  /** The same; not with `follow`. */
+  untilMs?: number;
   /** Only so many of the last lines. */
   tail?: number;
   /** Only lines with this text. */
@@ -64,6 +68,9 @@ export function plainText(text: string): string {
 }
 
 export const mostTail = 100_000;
+export const longestGrep = 256;
+/** In one request for instances that are gone. */
+export const mostGoneNames = 100;
 
 export const usagePath = '/v1/usage';
 
@@ -176,10 +183,11 @@ export function parseArchivePath(url: string): VolumeArchive | undefined {
 }
 
 /** Returns the path and query for the output of one instance. Only the query is escaped. */
-export function logsPath(service: string, instanceId: string, { after, follow, grep, sinceMs, tail }: LogQuery): string {
+export function logsPath(service: string, instanceId: string, { after, follow, grep, sinceMs, tail, untilMs }: LogQuery): string {
   const query = new URLSearchParams({
     ...(after !== undefined && { after }),
     ...(sinceMs !== undefined && { since: String(sinceMs) }),
+    ...(untilMs !== undefined && { until: String(untilMs) }),
     ...(tail !== undefined && { tail: String(tail) }),
     ...(grep !== undefined && { grep }),
     ...(follow && { follow: 'true' }),
@@ -190,14 +198,14 @@ export function logsPath(service: string, instanceId: string, { after, follow, g
 /** In place of a service: the node's own programs `agent`, `caddy`, and sidecars. No service has this name. */
 export const ownPrograms = '-';
 
-/** Returns the path that lists removed instances. `name`: of an instance or a service; it is not escaped. */
+/** Returns the path that lists removed instances. `name`: of an instance or a service, or several with commas; it is not escaped. */
 export function gonePath(name: string): string {
   return `/v1/logs?name=${name}`;
 }
 
 /** Returns the name in a request for instances that are gone; undefined if it is none. */
 export function parseGonePath(text: string): string | undefined {
-  return /^\/v1\/logs\?name=([a-z0-9-]{1,63})$/.exec(text)?.[1];
+  return /^\/v1\/logs\?name=([a-z0-9-]{1,63}(?:,[a-z0-9-]{1,63})*)$/.exec(text)?.[1];
 }
 
 /** Returns the path of the same request at a controller, which passes it on to the agent. */
@@ -224,11 +232,12 @@ export function parseLogsPath(
   const [, service, instanceId] = pathPattern.exec(path) ?? [];
   if (service === undefined || instanceId === undefined) return undefined;
   const given = new URLSearchParams(search);
-  const [after, since, tail, grep] = ['after', 'since', 'tail', 'grep'].map((name) => given.get(name) ?? undefined);
+  const [after, since, until, tail, grep] = ['after', 'since', 'until', 'tail', 'grep'].map((name) => given.get(name) ?? undefined);
   const query: LogQuery = {
     follow: given.get('follow') === 'true',
     ...(after !== undefined && { after }),
     ...(since !== undefined && { sinceMs: Number(since) }),
+    ...(until !== undefined && { untilMs: Number(until) }),
     ...(tail !== undefined && { tail: Number(tail) }),
     ...(grep !== undefined && { grep }),
   };
@@ -236,8 +245,10 @@ export function parseLogsPath(
 }
 
 /** Returns the name of the first invalid parameter of a query; undefined if there is none. */
-export function invalidParameterOf({ after, sinceMs = 0, tail = 0 }: LogQuery): string | undefined {
+export function invalidParameterOf({ after, follow, grep = '', sinceMs = 0, tail = 0, untilMs }: LogQuery): string | undefined {
   if (after !== undefined && !/^[0-9.-]{1,64}$/.test(after)) return 'after';
   if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) return 'since';
+  if (untilMs !== undefined && (!Number.isSafeInteger(untilMs) || untilMs < sinceMs || follow)) return 'until';
+  if (grep.length > longestGrep) return 'grep';
   return Number.isSafeInteger(tail) && tail >= 0 && tail <= mostTail ? undefined : 'tail';
 }

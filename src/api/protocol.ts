@@ -10,6 +10,7 @@
 //   POST /v1/image-sources  ImageSourcesRequest; with a node's certificate → 200 {sources: ImageSource[]}
 //   POST /v1/volumes        VolumeReport; with a node's certificate → 204, when it is in the audit
 //   POST /v1/pushes         PushReport; with a node's certificate → 204, when it is in the audit
+//   POST /v1/log-batches    {streams: LogStream[]} (src/plan/logs/forwarding.ts); with a node's certificate → 200 Delivery
 //   POST /v1/addresses      AddressesRequest; with a node's certificate → 200 {addresses: NodeAddress[]}
 //   POST /v1/instance-secrets  InstanceSecretsRequest; with a node's certificate → 200 InstanceSecretsAnswer
 //   POST /v1/registry-login LoginRequest; with a node's certificate → 200 ClusterLogin
@@ -38,6 +39,7 @@ export const paths = {
   imageSources: '/v1/image-sources',
   volumes: '/v1/volumes',
   pushes: '/v1/pushes',
+  logBatches: '/v1/log-batches',
   addresses: '/v1/addresses',
   instanceSecrets: '/v1/instance-secrets',
   login: '/v1/registry-login',

@@ -34,6 +34,7 @@ import {
 } from './protocol.ts';
 import { identityOn, type SpiffeIdentity } from '#pki/spiffe.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
+import { deliveryMs, type Delivery, type LogStream } from '#plan/logs/forwarding.ts';
 import type { ImageSource } from '#plan/images/sources.ts';
 
 /** The node's own credentials, in PEM. */
@@ -122,6 +123,11 @@ export function reportVolume(options: SignerOptions, report: VolumeReport): Prom
 /** Resolves when the push of an image is in the audit. */
 export function reportPush(options: SignerOptions, report: PushReport): Promise<void> {
   return ask(options, paths.pushes, report, checkAccepted);
+}
+
+/** Lets a controller pass lines on to the cluster's receiver of logs. */
+export function sendLogBatch(options: SignerOptions, streams: readonly LogStream[]): Promise<Delivery> {
+  return ask<Delivery>({ ...options, timeoutMs: 2 * deliveryMs }, paths.logBatches, { streams }, fieldsOf);
 }
 
 /** Returns the addresses of other nodes. */

@@ -52,6 +52,7 @@ import { addJobCommands } from '#cli/jobs/job.ts';
 import { addComposeCommands } from '#cli/stacks/compose.ts';
 import { addProblemsCommand } from '#cli/explain/problems.ts';
 import { addPutCommand } from '#cli/records/put.ts';
+import { addLogForwardingCommands } from '#cli/logs/forwarding.ts';
 import { addLogsCommand } from '#cli/logs/index.ts';
 import { addPortForwardCommand } from '#cli/network/port-forward/index.ts';
 import { addRegistryCommands } from '#cli/images/registry.ts';
@@ -310,6 +311,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addAuditCommands(program);
   addAuthCommands(program);
   addLogsCommand(program);
+  addLogForwardingCommands(program, host.stdin);
   addPortForwardCommand(program);
   addTopCommand(program);
   addVolumeCommands(program);

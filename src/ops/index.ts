@@ -140,6 +140,7 @@ export { suggestMissingPolicies } from '#ops/network/suggestions.ts';
 export { findDebugInstance, findRunningInstances } from '#ops/apps/debug.ts';
 export { pushImage } from '#ops/images/push.ts';
 export { readFailedOutput, readLastOutput } from '#ops/explain/last-output.ts';
+export { disableLogForwarding, enableLogForwarding, logForwardingStatus } from '#ops/logs/forwarding.ts';
 export { readLogs } from '#ops/logs/read.ts';
 export { findTunnelDestination } from '#ops/network/tunnels.ts';
 export { listUsage, usageHistory, watchUsage } from '#ops/explain/usage.ts';

@@ -129,6 +129,17 @@ test('a reader continues after a line, gets the last lines, and the beginning of
   await one.remove({ force: true });
 });
 
+test('if the engine has deleted the line after which a reader continues, the reader gets a mark', async () => {
+  const one = await container('gap-0', 'echo one; echo two');
+  await one.wait();
+  const [first] = await collect('gap-0', {});
+  assert.ok(first && 'at' in first);
+  const kinds = async (after: string) => (await collect('gap-0', { after })).map((item) => ('text' in item ? item.text : item));
+  assert.deepEqual(await kinds(first.at), ['two']);
+  assert.deepEqual(await kinds('1000000000.000000000'), [{ dropped: true }, 'one', 'two']);
+  await one.remove({ force: true });
+});
+
 test('after null bytes in the file, as a power cut leaves them, a reader gets a mark and the later lines', async () => {
   const one = await container(
     'cut-0',

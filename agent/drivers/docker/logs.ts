@@ -62,6 +62,8 @@ export class DockerLogs {
       atBefore = at;
       let hasLines = false;
       for await (const lines of this.#lines(container, { since, follow: !isFirst, ...(count !== undefined && { tail: count }) }, signal)) {
+        // Even the known line is missing: the engine has deleted its file.
+        if (!hasLines && isFirst && at !== undefined && count === undefined && (lines[0]?.at ?? at) > at) yield [{ dropped: true }];
         hasLines ||= lines.length > 0;
         // The engine returns the last known lines again.
         const fresh = lines.filter((line) => at === undefined || line.at > at);

@@ -25,6 +25,7 @@ import {
 import { arePeers } from '#api/agent-protocol.ts';
 import { isObject } from '#model/core/json.ts';
 import { largestSecretBytes } from '#model/secrets/secrets.ts';
+import type { LogStream } from '#plan/logs/forwarding.ts';
 import type { KeyRequest } from '#plan/secrets/master-keys.ts';
 import { isWireguardKey } from '#model/network/wireguard.ts';
 
@@ -90,6 +91,18 @@ const pushFields: Record<keyof PushReport, Check> = { user: text(256), image: te
 
 export function readPushReport(body: unknown): PushReport {
   return check(body, pushFields);
+}
+
+const logLabels = new Set(['stack', 'service', 'instance', 'program']);
+const [isLabel, isNanoseconds] = [text(100, /^[\w.-]+$/), text(19, /^\d+$/)];
+const isLogLine: Check = (value) => Array.isArray(value) && value.length === 2 && isNanoseconds(value[0]) && typeof value[1] === 'string';
+const streamFields: Record<keyof LogStream, Check> = {
+  stream: (value) => isObject(value) && Object.entries(value).every(([label, one]) => logLabels.has(label) && isLabel(one)),
+  values: (value) => Array.isArray(value) && value.every(isLogLine),
+};
+
+export function readLogBatch(body: unknown): LogStream[] {
+  return check<{ streams: unknown[] }>(body, { streams: Array.isArray }).streams.map((one) => check(one, streamFields));
 }
 
 export function readImageSourcesRequest(body: unknown): ImageSourcesRequest {

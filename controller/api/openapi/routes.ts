@@ -148,6 +148,7 @@ const agents: Row[] = [
       parameters: [
         query('after', 'The `at` of the last known line.'),
         query('since', 'Milliseconds since 1970.', count),
+        query('until', 'The same; not with `follow`.', count),
         query('tail', 'Only so many of the last lines.', count),
         query('grep', 'Only lines with this text.'),
         query('follow', 'Also new lines.', { type: 'string', enum: ['true'] }),
@@ -159,7 +160,7 @@ const agents: Row[] = [
     'relayGoneInstances',
     'Deleted instances whose output the node keeps.',
     lines('One instance'),
-    { parameters: [{ ...query('name', 'Of an instance or a service.'), required: true }] },
+    { parameters: [{ ...query('name', 'Of instances or services, with commas between them.'), required: true }] },
   ],
   [`GET ${node}/usage`, 'relayUsage', 'The usage of a node and its instances.', answer('The usage.', object)],
   [

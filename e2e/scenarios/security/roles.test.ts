@@ -41,7 +41,8 @@ before(async () => {
         (async function* () {
           yield [{ time: timestamp(0), text: `output of ${instanceId}`, at: '1' }];
         })(),
-      gone: async (name) => instances.filter((one) => one.instance_id === name).map((one) => ({ ...one, ended_at: timestamp(0) })),
+      gone: async (name) =>
+        instances.filter((one) => one.instance_id === name).map((one) => ({ ...one, started_at: timestamp(0), ended_at: timestamp(0) })),
     },
     usage: { load: async () => ({ resources: {}, disks: [], instances }), history: async () => [] },
     addressesOf: async () => [],

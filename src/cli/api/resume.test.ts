@@ -51,6 +51,6 @@ test('logs continue after the last line of each instance, and without their tail
   const line = { type: 'line', service: 'web', instance_id: 'a', node_id: 'n', time: '', text: '' } as const;
   const logs = resumptions.readLogs({ subjects: ['web'], follow: true, tail: 2 }, context);
   assert.deepEqual(logs.pass?.({ ...line, at: '7' }), line);
-  const input = { subjects: ['web'], follow: true, after: { a: '7' }, tail: undefined, sinceMs: context.clock.now() };
+  const input = { subjects: ['web'], follow: true, after: { a: '7' }, tail: undefined, since: new Date(context.clock.now()).toISOString() };
   assert.deepEqual(await logs.again?.(), { input });
 });

@@ -1,6 +1,8 @@
 // How a wait or a stream continues at another controller, and what it returns after an interrupt.
 // Guarantees: a stream that continues does not repeat what it has yielded.
 import { PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
+import { parseTime } from '#ops/access/audit.ts';
 import { newOutput } from '#plan/jobs/progress.ts';
 import type { RecordChange } from '#ops/records/watch.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#ops/types.ts';
@@ -109,13 +111,15 @@ const readLogs: Resume<'readLogs'> = (input, { clock }) => {
   if (!input.follow) return { interrupted };
   const after: Record<string, string> = {};
   // For an instance without a line so far, a tail would cut what it has written meanwhile.
-  const withoutTail = { tail: undefined, sinceMs: Math.floor(clock.now()) };
+  const withoutTail = { tail: undefined, since: timestamp(clock.now()) };
+  // A duration would count from the time of the next attempt.
+  const fixed = { ...input, after, ...(input.since !== undefined && { since: timestamp(parseTime(input.since, clock.now())) }) };
   return {
     interrupted,
-    input: { ...input, after },
+    input: fixed,
     again: () => {
       const hasTail = input.tail === 0 || (input.tail !== undefined && Object.keys(after).length > 0);
-      return Promise.resolve({ input: { ...input, after, ...(hasTail && withoutTail) } });
+      return Promise.resolve({ input: { ...fixed, ...(hasTail && withoutTail) } });
     },
     pass: (event) => {
       if (event.type !== 'line') return event;

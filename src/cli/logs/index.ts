@@ -1,7 +1,6 @@
 // logs SUBJECT… [-f]: prints the output of instances, which their agents send.
-import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
+import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
 import { mostTail } from '#api/agent-protocol.ts';
-import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { LogsInput } from '#ops/logs/read.ts';
@@ -23,14 +22,15 @@ export function addLogsCommand(program: Command): void {
 export function logOptions<Arguments extends unknown[]>(command: Command<Arguments>) {
   return command
     .option('-f, --follow', 'also print new output, also of new instances, until interrupted', false)
-    .option('--since <duration>', 'print only output of this time, such as 10m', (text) => parseDuration(text, '--since'))
+    .option('--since <time>', 'print only output after this time, such as 10m or 2026-12-01T02:00:00Z, also of previous instances')
+    .addOption(new Option('--until <time>', 'print only output before this time, also of previous instances').conflicts('follow'))
     .option('-n, --tail <number>', 'print only the last lines of each instance', lineCount)
     .option('-t, --timestamps', 'add the time of each line, as -o wide does', false)
-    .option('--grep <text>', 'print only lines with this text')
+    .option('--grep <text>', 'print only lines with this text, also of previous instances')
     .option('--previous', 'print the output of instances of SERVICE that are gone', false);
 }
 
-type LogFlags = Omit<LogsInput, 'subjects' | 'sinceMs'> & { since?: number; timestamps: boolean };
+type LogFlags = Omit<LogsInput, 'subjects'> & { timestamps: boolean };
 
 function lineCount(value: string): number {
   if (!/^[0-9]{1,6}$/.test(value) || Number(value) > mostTail) throw new InvalidArgumentError(`Expected a number up to ${mostTail}.`);
@@ -38,10 +38,8 @@ function lineCount(value: string): number {
 }
 
 /** Prints the output of the subjects, and returns the exit code. */
-export async function logs(context: Context, subjects: string[], { since, timestamps, ...options }: LogFlags): Promise<number> {
-  const sinceMs = since === undefined ? undefined : Math.max(0, Math.round(context.clock.now() - since));
-  const input = { ...options, subjects, sinceMs };
+export async function logs(context: Context, subjects: string[], { timestamps, ...options }: LogFlags): Promise<number> {
   const printer = new LogPrinter(timestamps && context.output === 'table' ? { ...context, output: 'wide' } : context);
-  const { failed } = await follow(context.ops.readLogs(input), (event) => printer.print(event));
+  const { failed } = await follow(context.ops.readLogs({ ...options, subjects }), (event) => printer.print(event));
   return failed ? exitCodes.failed : exitCodes.done;
 }

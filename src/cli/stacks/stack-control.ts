@@ -29,7 +29,7 @@ export function addStackControl(stacks: Command): void {
       });
   const ofBuild = new Option('--build [commit]', 'print the log of the last build in the cluster, or of the build of this commit');
   logOptions(stacks.command('logs <stack> [service...]').description('print the output of a stack, merged by time'))
-    .addOption(ofBuild.conflicts(['since', 'tail', 'grep', 'previous', 'timestamps']))
+    .addOption(ofBuild.conflicts(['since', 'until', 'tail', 'grep', 'previous', 'timestamps']))
     .run(async (context, stack, services, { build, ...options }) => {
       if (build !== undefined) {
         if (services.length > 0)

@@ -2708,6 +2708,23 @@ export interface ClusterMeta {
   floating_address?: string;
   backup?: BackupSettings;
   /**
+   * The receiver of all logs. `log-forwarding enable` sets it, and stores its URL and login as a secret.
+   */
+  log_forwarding?: {
+    /**
+     * Host of its URL, for users.
+     */
+    host: string;
+    /**
+     * Of the secret.
+     */
+    version: string;
+    /**
+     * Earlier lines are not sent.
+     */
+    since: string;
+  };
+  /**
    * Timings of the cluster.
    */
   timings?: {

@@ -16,6 +16,7 @@ import { imageReasons } from '#model/images/reasons.ts';
 import { ingressReasons } from '#model/ingress/reasons.ts';
 import { installReasons } from '#model/install/reasons.ts';
 import { jobReasons } from '#model/jobs/reasons.ts';
+import { logReasons } from '#model/logs/reasons.ts';
 import { moveReasons } from '#model/moves/reasons.ts';
 import { networkReasons } from '#model/network/reasons.ts';
 import { nodeReasons } from '#model/nodes/reasons.ts';
@@ -41,6 +42,7 @@ const reasons = {
   ...nodeReasons,
   ...placementReasons,
   ...appReasons,
+  ...logReasons,
   ...jobReasons,
   ...moveReasons,
   ...backupReasons,

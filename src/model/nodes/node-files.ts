@@ -14,6 +14,7 @@ export function pathsOf(dataDir: string) {
     uid: `${dataDir}/state/identity.json`,
     lease: `${dataDir}/state/lease`,
     eventsLease: `${dataDir}/state/events-lease`,
+    forwardedLogs: `${dataDir}/state/forwarded-logs.json`,
     store: `${dataDir}/state/store.json`,
     storePlace: `${dataDir}/state/store-place.json`,
     controllers: `${dataDir}/state/controllers.json`,

@@ -192,6 +192,13 @@ export function isAlertSecret({ name, scope }: SecretId): boolean {
   return scope === clusterScope && name.startsWith(ofAlert);
 }
 
+/** The URL of the receiver of logs, with its login. */
+export const logReceiverSecret: SecretId = { scope: clusterScope, name: 'log-receiver' };
+
+export function isLogReceiverSecret(id: SecretId): boolean {
+  return secretKey(id) === secretKey(logReceiverSecret);
+}
+
 export const gitSecretKinds = ['token', 'key', 'webhook', 'notes'] as const;
 
 /** Returns a secret of a stack that follows a repository. No service can name it. */

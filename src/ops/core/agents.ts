@@ -27,7 +27,7 @@ export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | '
 export interface Agents<Channel = unknown> {
   /** Returns the output of an instance, read no faster than it is iterated. Throws `not_found` if the node has none. */
   logs(instance: PlacedInstance, query: LogQuery, signal: AbortSignal): AsyncIterable<LogItem[]>;
-  /** Lists deleted instances whose output the node keeps, with this name or of a service of this name. `ownPrograms` lists our programs. */
+  /** Lists deleted instances whose output the node keeps, by a name as in `gonePath`. `ownPrograms` lists our programs. */
   goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]>;
   /** Returns the usage of a node and its instances. */
   usage(nodeId: string, signal: AbortSignal): Promise<NodeLoad>;

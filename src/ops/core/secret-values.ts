@@ -12,7 +12,7 @@ export interface Secrets {
   fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }>;
   /**
    * Makes a value the current version, and changes no service. Throws `too_large`, and with `isNew` `already_exists`. A registry login is
-   * tried first, or `unchecked` says why not.
+   * tried first, or `unchecked` says why not. The receiver of logs must accept a test line.
    */
   put(content: SecretContent, isNew?: boolean): Promise<{ version: string; changed: boolean; unchecked?: string }>;
   /** Stores a value for a rotation, and returns its version. The current version stays. Throws `too_large`. */

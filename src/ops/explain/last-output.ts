@@ -46,7 +46,7 @@ export async function readFailedOutput(context: AgentsContext, { service }: { se
     .sort((a, b) => Number(desiredOf(b) === 'running') - Number(desiredOf(a) === 'running') || (b.restarts ?? 0) - (a.restarts ?? 0));
   return askAgents(context, afterFailureMs, async (agents, signal) => {
     if (failed.length > 0) return readOutputs(agents, failed, signal);
-    const { gone, unanswered } = await findGone(context, agents, service);
+    const { gone, unanswered } = await findGone(context, agents, [service]);
     const last = gone.sort((a, b) => (a.ended_at > b.ended_at ? -1 : 1)).slice(0, 1);
     const read = await readOutputs(agents, last, signal);
     return { ...read, unanswered: [...unanswered, ...read.unanswered] };

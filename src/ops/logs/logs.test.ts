@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LogItem } from '#api/agent-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
 import { whenAborted } from '#ops/core/agents.ts';
 import { lineAt, MemoryAgents, type MemoryNode, putWebOn } from '#ops/testing/agents.ts';
 import { collect, opContext, settle } from '#ops/testing/context.ts';
@@ -59,9 +60,36 @@ test('if a node does not answer, it is unknown which instances are gone', async 
   assert.deepEqual(await read('web'), [false, 'empty']);
   await putWebOn(context, 'down');
   for (const subject of ['web', 'web-old', 'instance/web-old']) assert.deepEqual(await read(subject), [true, 'unanswered']);
-  agents.nodes['a'] = { gone: [{ service: 'web', instance_id: 'web-old', ended_at: '2026-12-01T00:00:00Z' }] };
+  agents.nodes['a'] = {
+    gone: [{ service: 'web', instance_id: 'web-old', started_at: '2026-12-01T00:00:00Z', ended_at: '2026-12-01T00:00:00Z' }],
+  };
   assert.deepEqual(await read('web'), [true, 'unanswered', 'instance']);
   assert.deepEqual(await read('web-old'), [false, 'unanswered', 'instance']);
+});
+
+test('a search also reads the previous instances of its range, one after another, and names a node that does not answer once', async () => {
+  const { agents, context } = await cluster({ a: () => [[lineAt(1_000_000, 'now')]] });
+  const time = (run: number): string => timestamp(1000 * run);
+  const runs = Array.from({ length: 300 }, (_, run) => run);
+  const state = { open: 0, most: 0 };
+  const output = (run: number) =>
+    function* (): Generator<LogItem[]> {
+      state.most = Math.max(state.most, ++state.open);
+      yield [{ time: time(run), text: `${run}`, at: '1' }];
+      state.open--;
+    };
+  const gone = runs.map((run) => ({ service: 'web', instance_id: `web-${run}`, started_at: time(run), ended_at: time(run + 0.5) }));
+  const logs = Object.fromEntries(runs.map((run) => [`web-${run}`, output(run)]));
+  agents.nodes['a'] = { gone: gone.reverse(), logs: { ...logs, ...agents.nodes['a']?.logs } };
+  const read = async (input: object) => {
+    const { events, result } = await collect(readLogs(context, { subjects: ['service/web', 'service/db'], ...input }));
+    return [result.failed, ...events.flatMap((one) => (one.type === 'line' ? one.text : one.type === 'unanswered' ? one.node_id : []))];
+  };
+  assert.deepEqual(await read({}), [false, 'now']);
+  assert.deepEqual(await read({ grep: 'x' }), [false, ...runs.map(String), 'now']);
+  assert.ok(state.most <= 2, `${state.most} requests at once`);
+  await putWebOn(context, 'down');
+  assert.deepEqual(await read({ since: time(10), until: time(12) }), [true, 'down', '10', '11', '12', 'now']);
 });
 
 test('a caller that takes no lines stops the reading, and one that stops iterating releases everything', async () => {
@@ -100,7 +128,8 @@ test('after a lost connection, a follower continues behind its last line', async
 
 test('invalid input is refused', async () => {
   const { context } = await cluster({});
-  for (const input of [{ subjects: [] }, { tail: -1 }, { tail: 1e9 }, { sinceMs: 0.5 }, { subjects: ['a/b/c'] }])
+  const ranges = [{ since: '1h', until: '2h' }, { until: '1h', follow: true }, { grep: 'x'.repeat(257) }];
+  for (const input of [{ subjects: [] }, { tail: -1 }, { tail: 1e9 }, { since: 'soon' }, { subjects: ['a/b/c'] }, ...ranges])
     await assert.rejects(collect(readLogs(context, { subjects: ['web'], ...input })), { code: 'invalid_argument' });
   const instances = [{ service: '../volumes', instance_id: 'a', node_id: 'a' }];
   await assert.rejects(readLastOutput(context, { instances }), { code: 'invalid_argument' });

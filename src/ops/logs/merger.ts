@@ -26,13 +26,15 @@ export type LogEvent = OutputEvent | ReadingEvent;
 export interface MergerInput {
   /** Resolves when the caller has taken the item, or the merger has ended. */
   put: (item: LogItem) => Promise<void>;
+  /** Resolves when no other instance has an earlier line than at this time, in ms since 1970. */
+  waitUntil: (ms: number) => Promise<void>;
   /** Lines of other instances no longer wait for the next one of this instance. */
   live: () => void;
   close: () => void;
 }
 
 interface Source extends LogSource {
-  next: { event: OutputEvent; taken: () => void } | undefined;
+  next: { event?: OutputEvent; taken: () => void } | undefined;
 }
 
 /** Merges the lines of several instances by their time. */
@@ -69,11 +71,17 @@ export class LogMerger {
         source.nextMs = lastMs;
         this.#wake();
       });
+    const waitUntil = (ms: number): Promise<void> =>
+      new Promise((taken) => {
+        if (this.#hasEnded) return taken();
+        [source.next, source.nextMs] = [{ taken }, ms];
+        this.#wake();
+      });
     const close = (): void => {
       this.#sources.delete(source);
       this.#wake();
     };
-    return { put, live, close };
+    return { put, waitUntil, live, close };
   }
 
   /** Ends `events` after the reports. Lines that still wait are dropped. */

@@ -1,8 +1,9 @@
 // Reads the output of instances, which their agents send.
 // Guarantees: with `follow`, no line is lost or doubled, also after lost connections, and new instances join in.
-import { invalidParameterOf, type LogQuery, mostTail } from '#api/agent-protocol.ts';
+import { invalidParameterOf, type LogQuery, longestGrep, mostTail } from '#api/agent-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { parseTime } from '#ops/access/audit.ts';
 import { type AgentsContext, whenAborted, withAgents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { findKind, parseIds } from '#ops/store/kinds.ts';
@@ -12,7 +13,7 @@ import type { LogSubject } from '#plan/logs/select-instances.ts';
 import { type LogEvent, LogMerger } from './merger.ts';
 import { LogReader } from './reader.ts';
 
-/** Selects the instances and the lines. */
+/** Selects the instances and the lines. With `grep`, `since` or `until`, instances that are gone are read too. */
 export interface LogsInput {
   /** Each is SERVICE, INSTANCE, job-run/JOB/RUN or node/ID. */
   subjects: readonly string[];
@@ -22,8 +23,10 @@ export interface LogsInput {
   previous?: boolean | undefined;
   /** Only lines with this text. */
   grep?: string | undefined;
-  /** Only lines from this time on: ms since 1970. */
-  sinceMs?: number | undefined;
+  /** Only lines from this time on: a time, or a duration before now. */
+  since?: string | undefined;
+  /** Only lines up to this time, in the same form. Not with `follow`. */
+  until?: string | undefined;
   /** Only so many of the last lines of each instance. */
   tail?: number | undefined;
   /** With it, each line has its position as `at`. The output of the instances with these ids continues after these positions. */
@@ -36,7 +39,7 @@ export interface LogsInput {
  * @role viewer for stacks
  */
 export async function* readLogs(context: AgentsContext, input: LogsInput): AsyncGenerator<LogEvent, { failed: boolean }> {
-  const query = queryOf(input);
+  const query = queryOf(input, context.clock.now());
   if (input.subjects.length === 0) throw new PhotonError('invalid_argument', 'no subject is given', { expected: subjectForms });
   const subjects = await Promise.all(input.subjects.map((text) => subjectOf(context, text)));
   // Reads once first: an unreachable store fails at once.
@@ -67,20 +70,26 @@ export async function* readLogs(context: AgentsContext, input: LogsInput): Async
 
 const subjectForms = 'SERVICE, INSTANCE, job-run/JOB/RUN or node/ID';
 
-function queryOf({ after = {}, follow, grep, sinceMs, tail }: LogsInput): LogQuery {
+const validForms: Readonly<Record<string, string>> = {
+  until: 'a time after since, and no follow',
+  grep: `at most ${longestGrep} characters`,
+  tail: `a whole number up to ${mostTail}`,
+};
+
+function queryOf({ after = {}, follow, grep, since, tail, until }: LogsInput, nowMs: number): LogQuery {
   if (Object.values(after).some((at) => invalidParameterOf({ follow: false, after: at })))
     throw new PhotonError('invalid_argument', 'after is invalid', { expected: 'the at of a line for each instance' });
+  const msOf = (text: string, where: string): number => Math.max(0, Math.round(parseTime(text, nowMs, where)));
   const query = {
     follow: follow === true,
     ...(grep !== undefined && { grep }),
-    ...(sinceMs !== undefined && { sinceMs }),
+    ...(since !== undefined && { sinceMs: msOf(since, '--since') }),
+    ...(until !== undefined && { untilMs: msOf(until, '--until') }),
     ...(tail !== undefined && { tail }),
   };
   const invalid = invalidParameterOf(query);
   if (invalid === undefined) return query;
-  throw new PhotonError('invalid_argument', `${invalid} is invalid`, {
-    expected: invalid === 'tail' ? `a whole number up to ${mostTail}` : 'whole milliseconds since 1970',
-  });
+  throw new PhotonError('invalid_argument', `${invalid} is invalid`, { expected: validForms[invalid] ?? 'a time after 1970' });
 }
 
 /** Parses `web`, `service/web`, `web/web-0-k3f9x2`, `instance/web-0-k3f9x2` and `job-run/backup/nightly`. */
@@ -96,11 +105,14 @@ async function subjectOf(context: OpContext, text: string): Promise<LogSubject> 
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} has no output`, { expected: subjectForms });
 }
 
+/** Each prefix needs a watch of its own. */
+const mostPrefixes = 16;
+
 /** Prefixes of a mirror must not overlap. */
 function prefixesOf(clusterId: string, subjects: readonly LogSubject[]): string[] {
   const prefixes = subjects.map((subject) => prefixFor(clusterId, subject));
   const all = prefixOf(clusterId, 'instance');
-  return prefixes.includes(all) ? prefixes.filter((one) => one === all || !one.startsWith(all)) : prefixes;
+  return prefixes.includes(all) || prefixes.length > mostPrefixes ? [all, ...prefixes.filter((one) => !one.startsWith(all))] : prefixes;
 }
 
 function prefixFor(clusterId: string, subject: LogSubject): string {

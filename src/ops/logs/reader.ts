@@ -1,11 +1,12 @@
 // Reads the output of all selected instances at the same time.
 // Guarantees: an instance's lines arrive once and in order, also after lost connections. After the end of an instance, its last lines are
 // read from what its node keeps.
-import { type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
+import { type GoneInstance, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
 import { parseEntry, parseRecords } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode } from '#model/core/errors.ts';
-import type { JobRun } from '#model/core/generated.ts';
+import type { JobRun, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { type Agents, type PlacedInstance, whenAborted } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { findRecords, listKind, notFound, readExisting, readRecords } from '#ops/store/read.ts';
@@ -32,6 +33,10 @@ export interface ReaderOptions {
   after: Readonly<Record<string, string>> | undefined;
 }
 
+type NamedSubject = Extract<LogSubject, { name: string }>;
+/** With times if it is gone. */
+type Found = PlacedInstance & Partial<GoneInstance>;
+
 const noneGone = 'no instance is gone. After a restart, an instance still has its earlier output: leave out --previous';
 const againMs = 1000;
 /** An agent that sends nothing for so long delays the lines of other instances no more. */
@@ -57,14 +62,14 @@ export class LogReader {
   /** Resolves at the end of all output, or when the signal fires, with whether every instance could be found and read. */
   async run(): Promise<boolean> {
     const { context, merger, mirror, previous, query, subjects } = this.#options;
-    const found = (await Promise.all(subjects.map((subject) => this.#find(subject)))).flat();
+    const found = await this.#find();
     if (found.length === 0 && !this.#failed)
       merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : 'there are no instances'}` });
     for (const one of found) this.#begin(one, query);
     // What a new instance has written before is new too.
     const rest = { follow: true, ...(query.grep !== undefined && { grep: query.grep }) };
     const join = (): void => {
-      for (const subject of subjects) for (const one of this.#current(subject)) this.#begin(one, rest);
+      for (const one of this.#current()) this.#begin(one, rest);
     };
     const changes = query.follow && !previous ? mirror.onChange(join) : undefined;
     const stopped = whenAborted(context.signal);
@@ -81,39 +86,56 @@ export class LogReader {
     }
   }
 
-  #current(subject: LogSubject): PlacedInstance[] {
-    const { context, mirror } = this.#options;
+  #current(): ServiceInstance[] {
+    const { context, mirror, subjects } = this.#options;
     const instances = parseRecords(context.clusterId, 'instance', mirror.entries(prefixOf(context.clusterId, 'instance')));
-    return instances.filter((one) => isSelected(subject, one));
+    return instances.filter((one) => subjects.some((subject) => isSelected(subject, one)));
   }
 
-  /** Finds the instances of a subject. Asks for deleted ones only if the subject names them, or is a job that has ended. */
-  async #find(subject: LogSubject): Promise<PlacedInstance[]> {
-    const { agents, context, merger, mirror, previous } = this.#options;
-    const { signal } = context;
-    if (subject.kind === 'node') {
-      await findRecords(context, 'node', [subject.name]);
-      return (await agents.goneInstances(subject.name, ownPrograms, signal)).map((one) => ({ ...one, node_id: subject.name }));
-    }
-    const current = previous ? [] : this.#current(subject);
-    if (subject.kind === 'job-run')
-      return [...current, ...tasksOf(recordIn(await readExisting(context, 'job-run', [subject.service, subject.run])))];
-    if (current.length > 0) return current;
-    if (subject.kind === 'service' && !previous) {
-      return tasksOf(lastRun(await readRecords(context, 'job-run', [subject.name])));
-    }
-    const { gone, unanswered } = await findGone(context, agents, subject.name);
+  /** Finds the instances of all subjects. Asks for deleted ones if a subject names them or is a job that has ended, and for a search. */
+  async #find(): Promise<Found[]> {
+    const { agents, context, previous, query, subjects } = this.#options;
+    const isSearch = (query.grep ?? query.sinceMs ?? query.untilMs) !== undefined;
+    const current = previous ? [] : this.#current();
+    const sought: NamedSubject[] = [];
+    const findOthers = async (subject: LogSubject): Promise<PlacedInstance[]> => {
+      if (subject.kind === 'job-run') return tasksOf(recordIn(await readExisting(context, 'job-run', [subject.service, subject.run])));
+      const { kind, name } = subject;
+      if (kind === 'node') {
+        await findRecords(context, 'node', [name]);
+        const programs = await agents.goneInstances(name, ownPrograms, context.signal);
+        return programs.map(({ instance_id, service }) => ({ service, instance_id, node_id: name }));
+      }
+      const exists = current.some((one) => isSelected(subject, one));
+      if (kind === 'service' ? previous || isSearch : !exists) sought.push(subject);
+      else if (!exists) return tasksOf(lastRun(await readRecords(context, 'job-run', [name])));
+      return [];
+    };
+    const others = await Promise.all(subjects.map(findOthers));
+    return [...current, ...others.flat(), ...(sought.length === 0 ? [] : await this.#findGone(sought))];
+  }
+
+  /** Finds the deleted instances with output in the query's range. Throws `not_found` for a name that nothing has. */
+  async #findGone(subjects: readonly NamedSubject[]): Promise<Found[]> {
+    const { agents, context, merger, mirror, query } = this.#options;
+    // No instance has another name, and one invalid name would fail the request for all.
+    const names = subjects.map(({ name }) => name).filter((name) => /^[a-z0-9][a-z0-9-]{0,62}$/.test(name));
+    const { gone, unanswered } = await findGone(context, agents, names);
     for (const node of unanswered) merger.report({ type: 'unanswered', ...node });
-    // An instance has only one node, but each node may have instances of a service.
-    const isIncomplete = unanswered.length > 0 && !gone.some(({ instance_id: id }) => id === subject.name);
-    this.#failed ||= isIncomplete;
-    if (gone.length > 0 || isIncomplete || subject.kind === 'service' || signal.aborted) return gone;
-    const known = [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => parseEntry(context.clusterId, kv) ?? []);
-    if (subject.kind === 'instance') throw notFound(context, 'instance', [subject.name], known);
-    throw notFound(context, 'service', [subject.name], [...(await listKind(context, 'service')), ...known]);
+    for (const { kind, name } of subjects) {
+      // An instance has only one node, but each node may have instances of a service.
+      if (gone.some(({ instance_id: id }) => id === name)) continue;
+      this.#failed ||= unanswered.length > 0;
+      if (unanswered.length > 0 || kind === 'service' || context.signal.aborted || gone.some(({ service }) => service === name)) continue;
+      const known = [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => parseEntry(context.clusterId, kv) ?? []);
+      if (kind === 'instance') throw notFound(context, 'instance', [name], known);
+      throw notFound(context, 'service', [name], [...(await listKind(context, 'service')), ...known]);
+    }
+    const { sinceMs = 0, untilMs = Infinity } = query;
+    return gone.filter((one) => (parseTimestamp(one.ended_at) ?? 0) >= sinceMs && (parseTimestamp(one.started_at) ?? 0) <= untilMs);
   }
 
-  #begin({ instance_id, node_id, service }: PlacedInstance, query: LogQuery): void {
+  #begin({ instance_id, node_id, service, started_at: startedAt }: Found, query: LogQuery): void {
     const { after, context, merger } = this.#options;
     const instance = { service, instance_id, node_id };
     const key = keyOf(context.clusterId, 'instance', service, instance_id);
@@ -126,12 +148,14 @@ export class LogReader {
       this.#failed = true;
       merger.report({ type: 'failed', ...instance, message: `${instance_id}: ${asPhotonError(thrown).explain()}` });
     };
-    this.#reading.set(
-      name,
-      this.#read(instance, key, position === undefined ? query : continued(query, position), source)
-        .catch(fail)
-        .finally(source.close),
-    );
+    const first = position === undefined ? query : continued(query, position);
+    const read = async (): Promise<void> => {
+      if (startedAt === undefined) return this.#read(instance, key, first, source);
+      // A job can have thousands of previous instances, and an agent serves few requests at once.
+      await source.waitUntil(parseTimestamp(startedAt) ?? 0);
+      return this.#read(instance, key, { ...first, follow: false }, source);
+    };
+    this.#reading.set(name, read().catch(fail).finally(source.close));
   }
 
   async #read(instance: PlacedInstance, key: string, first: LogQuery, source: MergerInput): Promise<void> {
@@ -177,8 +201,8 @@ export class LogReader {
   }
 }
 
-function continued({ follow, grep }: LogQuery, after: string): LogQuery {
-  return { follow, after, ...(grep !== undefined && { grep }) };
+function continued({ sinceMs: _since, tail: _tail, ...rest }: LogQuery, after: string): LogQuery {
+  return { ...rest, after };
 }
 
 /** Returns the last attempts of a run's tasks, also if they have ended. */

@@ -70,7 +70,9 @@ export class MemoryAgents implements Agents<never> {
   }
 
   async goneInstances(nodeId: string, name: string): Promise<GoneInstance[]> {
-    return (this.#node(nodeId).gone ?? []).filter(({ instance_id: id, service }) => name === id || name === service);
+    return (this.#node(nodeId).gone ?? []).filter(({ instance_id: id, service }) =>
+      name.split(',').some((one) => one === id || one === service),
+    );
   }
 
   async usage(nodeId: string): Promise<NodeLoad> {

@@ -33,6 +33,7 @@ const owners: { [K in 'cluster' | 'node' | 'instance' | 'job-run' | 'stack']: Re
     dashboard_host: 'operator',
     floating_address: 'kept',
     backup: 'kept',
+    log_forwarding: 'kept',
     timings: 'kept',
   },
   node: {

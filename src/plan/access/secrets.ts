@@ -1,6 +1,6 @@
 // Decides what a user may do with a secret. Pure.
 import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
-import { clusterScope, isAlertSecret, isOidcSecret, type SecretId } from '#model/secrets/secrets.ts';
+import { clusterScope, isAlertSecret, isLogReceiverSecret, isOidcSecret, type SecretId } from '#model/secrets/secrets.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
 import type { PersonRole } from '#plan/access/person.ts';
 
@@ -8,9 +8,10 @@ import type { PersonRole } from '#plan/access/person.ts';
 export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isChange: boolean): string | undefined {
   if (isOidcSecret({ name, scope }))
     return role === 'admin' ? undefined : `the client secret for OIDC needs the role admin, and you have ${role}`;
-  if (isAlertSecret({ name, scope })) {
-    if (!isChange) return 'the URL of an alert channel is only for controllers';
-    return role === 'viewer' || role === 'deployer' ? `an alert channel needs the role operator, and you have ${role}` : undefined;
+  if (isAlertSecret({ name, scope }) || isLogReceiverSecret({ name, scope })) {
+    const what = isAlertSecret({ name, scope }) ? 'an alert channel' : 'the receiver of logs';
+    if (!isChange) return `the URL of ${what} is only for controllers`;
+    return role === 'viewer' || role === 'deployer' ? `${what} needs the role operator, and you have ${role}` : undefined;
   }
   const isTarget = isTargetSecret({ name, scope });
   if (isTarget && !isChange) return 'the keys of a backup target are only for controllers and nodes';

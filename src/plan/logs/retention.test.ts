@@ -2,7 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ArchiveLimits, filesToDelete } from './retention.ts';
 
-const files = [1, 2, 3, 4].map((at) => ({ path: `${at}`, service: 'web', instanceId: `web-${at}`, endedMs: at * 1000, bytes: 100 }));
+const files = [1, 2, 3, 4].map((at) => ({
+  path: `${at}`,
+  service: 'web',
+  instanceId: `web-${at}`,
+  startedMs: 0,
+  endedMs: at * 1000,
+  bytes: 100,
+}));
 const deleted = (limits: Partial<ArchiveLimits>): string[] =>
   filesToDelete(files, { nowMs: 5000, keepMs: 10_000, keepBytes: 1000, disk: { bytes: 10_000, freeBytes: 5000 }, ...limits })
     .map(({ path }) => path)

@@ -5,7 +5,8 @@ export interface ArchivedFile {
   path: string;
   service: string;
   instanceId: string;
-  /** When the instance ended, ms since 1970. */
+  /** When its output began and when the instance ended, ms since 1970. */
+  startedMs: number;
   endedMs: number;
   bytes: number;
 }

@@ -6,12 +6,12 @@ import { History } from '#dashboard/pages/events.tsx';
 import { serviceOf, ServiceStatus, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
-import { Logs } from './logs.tsx';
 import { Revisions } from './revisions.tsx';
 import { type OfService, recordsOf, rollsOut } from './service.ts';
 import { Summary } from './summary.tsx';
 import { Why } from './why.tsx';
 
+const Logs = lazy(async () => ({ default: (await import('#dashboard/pages/logs/index.tsx')).ServiceLogs }));
 const Terminal = lazy(async () => ({ default: (await import('./terminal.tsx')).Terminal }));
 
 /** An existing unit of systemd and a WebAssembly module have none. */

@@ -10,11 +10,14 @@ import { count, ctl } from '#dashboard/ui/text.tsx';
 import type { OfStack } from './stack.ts';
 import { Summary } from './summary.tsx';
 
+const Logs = lazy(async () => ({ default: (await import('#dashboard/pages/logs/index.tsx')).StackLogs }));
+
 const tabs: readonly { path: string; label: string; content: ComponentType<OfStack> }[] = [
   { path: '', label: 'Summary', content: Summary },
   { path: '/deployments', label: 'Deployments', content: lazy(() => import('./deployments.tsx')) },
   { path: '/variables', label: 'Variables', content: lazy(() => import('./variables.tsx')) },
   { path: '/edit', label: 'Files', content: lazy(() => import('./edit.tsx')) },
+  { path: '/logs', label: 'Logs', content: Logs },
   { path: '/events', label: 'Events', content: ({ stack }) => <History subject={`stack/${stack}`} /> },
 ];
 

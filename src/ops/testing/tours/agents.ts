@@ -8,7 +8,7 @@ export const tour: Tour = async (ops, cluster) => {
   const agents = new MemoryAgents({
     n1: {
       logs: { 'web-n1': () => [[lineAt(1, 'hello')]], 'web-old': () => [[lineAt(0, 'crashed')]] },
-      gone: [{ service: 'web', instance_id: 'web-old', ended_at: '2026-11-30T00:00:00Z' }],
+      gone: [{ service: 'web', instance_id: 'web-old', started_at: '2026-11-30T00:00:00Z', ended_at: '2026-11-30T00:00:00Z' }],
       load: { resources: {}, disks: [], instances: [{ service: 'web', instance_id: 'web-n1', resources: {}, cpu_millicores: 5 }] },
       volumes: [{ source: 'old', is_own: true, size_bytes: 1 }],
     },

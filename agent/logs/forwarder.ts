@@ -1,0 +1,327 @@
+// Sends the output of this node's instances and programs to the cluster's receiver of logs, through a controller (ADR 42).
+// Guarantees: reads files that apps write anyway, so no receiver delays an app. Keeps two batches in memory, and one chunk of each open
+// file. Sends each line at least once: after a crash of the agent, those of the last seconds again. Known losses are a condition.
+import PQueue from 'p-queue';
+import { type LogLine, ownPrograms } from '#api/agent-protocol.ts';
+import type { AgentPaths } from '#agent/config/config.ts';
+import type { Part, PassResult } from '#agent/core/part.ts';
+import type { LocalPolicy } from '#agent/core/policy.ts';
+import { asPhotonError } from '#model/core/errors.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import type { logReasons } from '#model/logs/reasons.ts';
+import { actionBackoff, pauseMs } from '#plan/core/backoff.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
+import { batchBytes, type Delivery, type LogStream, nanosecondsOf } from '#plan/logs/forwarding.ts';
+import type { BasePorts, Timer } from '#platform/ports.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
+import { repeat } from '#platform/time/periodic.ts';
+import type { LogSource } from './source.ts';
+
+interface ForwarderOptions extends BasePorts {
+  logs: LogSource;
+  send: (streams: readonly LogStream[]) => Promise<Delivery>;
+  files: Pick<StateFiles, 'readAs' | 'write'>;
+  paths: Pick<AgentPaths, 'forwardedLogs'>;
+  policy: Pick<LocalPolicy, 'rules'>;
+}
+
+/** Of a line: its `at`, and its time for the receiver. */
+interface Position {
+  after: string;
+  ns: string;
+}
+
+/** What is saved of an instance or a program. */
+interface SavedSource {
+  service: string;
+  id: string;
+  stack?: string | undefined;
+  /** Of the last line that the receiver has. */
+  sent?: Position | undefined;
+}
+
+interface Source extends SavedSource {
+  /** Of the last line that was read. */
+  read?: Position | undefined;
+  /** Of its container or process: `running`, `removed`, or a text that changes with each exit. */
+  state?: string;
+  /** Its instance or program no longer exists. */
+  isGone?: boolean;
+  /** It had to wait for the receiver or for the agent's start, so it may have lines that were not read. */
+  isBehind?: boolean;
+  /** It may have new lines that no reader is going to see. */
+  isDue?: boolean;
+  /** Set while it is read; ends the current request. */
+  reader?: AbortController | undefined;
+}
+
+type Batch = Map<Source, { values: LogStream['values']; end: Position }>;
+
+/** Each batch costs a controller a TLS handshake. */
+const sendEveryMs = 3000;
+const saveEveryMs = 10_000;
+/** A file is opened again after a longer wait: only then does Docker show that it has deleted lines. */
+const patienceMs = 5000;
+/** About ten seconds. */
+const reportedAfterFailures = 6;
+/** About ten minutes. */
+const mostFailedReads = 30;
+const lossShownMs = 3_600_000;
+
+/** Starts and stops forwarding as the cluster's setting says. While the store is not trusted, the last setting holds. */
+export class LogForwarder implements Part {
+  readonly #options: ForwarderOptions;
+  #current: Forwarder | undefined;
+
+  constructor(options: ForwarderOptions) {
+    this.#options = options;
+  }
+
+  async follow({ reading, work }: Pick<PassResult, 'work'> & { reading: Pick<PassResult['reading'], 'meta'> }): Promise<void> {
+    const isAllowed = functionRefusal('logs', this.#options.policy.rules()) === undefined;
+    const since = isAllowed ? reading.meta?.record.log_forwarding?.since : undefined;
+    if (reading.meta && since !== this.#current?.since) {
+      await this.close();
+      this.#current = since === undefined ? undefined : await new Forwarder(this.#options, since).start();
+    }
+    this.#current?.follow(work);
+  }
+
+  conditions(): ConditionView[] {
+    return this.#current?.conditions() ?? [];
+  }
+
+  async close(): Promise<void> {
+    await this.#current?.close();
+    this.#current = undefined;
+  }
+}
+
+/** Forwards all lines from one time on. */
+class Forwarder {
+  readonly since: string;
+  readonly #options: ForwarderOptions;
+  readonly #stop = new AbortController();
+  readonly #sources = new Map<string, Source>();
+  /** After an outage, thousands of instances can be gone. */
+  readonly #endedReads = new PQueue({ concurrency: 2 });
+  readonly #saves = new PQueue({ concurrency: 1 });
+  #timers: Timer[] = [];
+  #batch: Batch = new Map();
+  #bytes = 0;
+  /** Resolves when the batch is taken. */
+  #taken = Promise.withResolvers<void>();
+  #isSending = false;
+  #savedText = '';
+  #failure: string | undefined;
+  #loss: { problem: string; atMs: number } | undefined;
+
+  constructor(options: ForwarderOptions, since: string) {
+    this.#options = options;
+    this.since = since;
+  }
+
+  async start(): Promise<this> {
+    const { clock, files, paths } = this.#options;
+    const parse = (text: string): Source[] => {
+      const { since, sources } = JSON.parse(text) as { since: string; sources: SavedSource[] };
+      return since === this.since ? sources.map((one) => ({ ...one, read: one.sent, isBehind: true })) : [];
+    };
+    for (const one of (await files.readAs(paths.forwardedLogs, parse)) ?? []) this.#sources.set(`${one.service}/${one.id}`, one);
+    await this.#followPrograms();
+    this.#timers = [
+      repeat(clock, sendEveryMs, 'log_forwarding', () => this.#send()),
+      repeat(clock, saveEveryMs, 'log_positions', () => Promise.all([this.#followPrograms(), this.#save()])),
+    ];
+    return this;
+  }
+
+  follow(work: PassResult['work']): void {
+    const present = new Set<Source>();
+    for (const { assignment, unit } of work) {
+      const { instance_id: id, service, stack } = assignment;
+      const source = unit.known && unit.value ? this.#sourceOf({ service, id, stack }) : this.#sources.get(`${service}/${id}`);
+      if (!source) continue;
+      present.add(source);
+      if (!unit.known) continue;
+      const { startedAt, state = 'removed' } = unit.value ?? {};
+      this.#note(source, state === 'running' || state === 'removed' ? state : `${state} ${startedAt}`);
+    }
+    this.#noteGone(present, false);
+  }
+
+  conditions(): ConditionView[] {
+    const conditionOf = (type: keyof typeof logReasons, problem: string | undefined): ConditionView[] =>
+      problem === undefined ? [] : [{ type, ...explain(type, { problem }) }];
+    return [...conditionOf('log_forwarding_failed', this.#failure), ...conditionOf('logs_lost', this.#recentLoss())];
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    this.#taken.resolve();
+    for (const { reader } of this.#sources.values()) reader?.abort();
+    for (const timer of this.#timers) timer.cancel();
+    await this.#save();
+  }
+
+  async #followPrograms(): Promise<void> {
+    const programs = (await this.#options.logs.gone(ownPrograms)).map(({ instance_id: id, service }) => this.#sourceOf({ service, id }));
+    for (const source of programs) this.#note(source, 'running');
+    this.#noteGone(new Set(programs), true);
+  }
+
+  #noteGone(present: ReadonlySet<Source>, ofPrograms: boolean): void {
+    for (const source of this.#sources.values()) {
+      if ((source.service === ownPrograms) !== ofPrograms) continue;
+      source.isGone = !present.has(source);
+      if (source.isGone) this.#note(source, 'removed');
+    }
+  }
+
+  #sourceOf(fresh: SavedSource): Source {
+    const name = `${fresh.service}/${fresh.id}`;
+    if (!this.#sources.has(name)) this.#sources.set(name, fresh);
+    return this.#sources.get(name) ?? fresh;
+  }
+
+  #note(source: Source, state: string): void {
+    if (source.state === state && (source.reader || state !== 'running')) return;
+    // Following a stopped container would keep Docker busy. A removal ends a follower by itself.
+    if (state !== 'removed') source.reader?.abort();
+    [source.state, source.isDue] = [state, true];
+    if (!source.reader) void this.#readWhileDue(source);
+  }
+
+  /** Never rejects. */
+  async #readWhileDue(source: Source): Promise<void> {
+    const { clock, log, random } = this.#options;
+    const { signal } = this.#stop;
+    for (let failures = 0; source.isDue && !signal.aborted; ) {
+      source.reader = new AbortController();
+      source.isBehind ||= this.#isFull();
+      while (this.#isFull()) await this.#taken.promise;
+      const { isBehind } = source;
+      source.isDue = source.isBehind = false;
+      const read = () => this.#read(source);
+      try {
+        const isFound = await (source.state === 'running' ? read() : this.#endedReads.add(read));
+        if (!isFound && isBehind && source.state === 'removed') this.#lose(`the output of ${source.id} was deleted before it was sent`);
+        failures = 0;
+      } catch (thrown) {
+        if (failures === 0 && !signal.aborted)
+          log.warn({ err: thrown, instance: source.id }, 'could not read output to forward it; retrying');
+        source.isBehind = true;
+        source.isDue = ++failures < mostFailedReads || source.state === 'running';
+        if (failures >= mostFailedReads) this.#lose(`the agent could not read the output of ${source.id}`);
+        await clock.sleep(pauseMs(actionBackoff, failures, random.next()), signal).catch(() => undefined);
+      }
+    }
+    source.reader = undefined;
+  }
+
+  /** Adds lines to the batch, and returns whether the node has any output of the source. */
+  async #read(source: Source): Promise<boolean> {
+    const { clock, logs } = this.#options;
+    const reader = (source.reader = new AbortController());
+    const start = source.read ? { after: source.read.after } : { sinceMs: parseTimestamp(this.since) ?? 0 };
+    const query = { ...start, follow: source.state === 'running' };
+    if (this.#stop.signal.aborted) return true;
+    try {
+      const found = await logs.read({ service: source.service, instanceId: source.id, query }, reader.signal);
+      for await (const items of found ?? []) {
+        const beganMs = clock.monotonic();
+        for (const item of items) {
+          while (this.#isFull()) await this.#taken.promise;
+          if ('text' in item) this.#add(source, item);
+          else if ('dropped' in item) this.#lose(`lines of ${source.id} were deleted before they were sent`);
+        }
+        if (query.follow && clock.monotonic() - beganMs > patienceMs) {
+          source.isDue = source.isBehind = true;
+          break;
+        }
+      }
+      return found !== undefined;
+    } finally {
+      reader.abort();
+    }
+  }
+
+  #isFull(): boolean {
+    return this.#bytes >= batchBytes && !this.#stop.signal.aborted;
+  }
+
+  #add(source: Source, { at, text, time }: LogLine): void {
+    const end = (source.read = { after: at, ns: nanosecondsOf(parseTimestamp(time) ?? 0, source.read?.ns) });
+    const line: LogStream['values'][number] = [end.ns, text];
+    const values = this.#batch.get(source)?.values ?? [];
+    values.push(line);
+    this.#batch.set(source, { values, end });
+    // The first line also counts the labels.
+    this.#bytes += Buffer.byteLength(JSON.stringify(line)) + (values.length === 1 ? 300 : 1);
+    if (this.#isFull()) void this.#send();
+  }
+
+  /** Sends the batch, and further ones as long as they are full. Never rejects. */
+  async #send(): Promise<void> {
+    if (this.#isSending || this.#batch.size === 0) return;
+    this.#isSending = true;
+    do {
+      const batch = this.#batch;
+      this.#taken.resolve();
+      [this.#batch, this.#bytes, this.#taken] = [new Map(), 0, Promise.withResolvers()];
+      if (!(await this.#deliver([...batch].map(([source, { values }]) => ({ stream: labelsOf(source), values }))))) return;
+      for (const [source, { end }] of batch) source.sent = end;
+    } while (this.#isFull());
+    this.#isSending = false;
+  }
+
+  /** Repeats a batch until the receiver has it or refuses it for good. Returns false if forwarding stops before. */
+  async #deliver(streams: readonly LogStream[]): Promise<boolean> {
+    const { clock, log, random, send } = this.#options;
+    const { signal } = this.#stop;
+    for (let failures = 1; !signal.aborted; failures++) {
+      const { is_final: isFinal, problem } = await send(streams).catch((err: unknown): Delivery => {
+        if (failures === reportedAfterFailures) log.warn({ err }, 'could not send logs to a controller');
+        // The message differs in each attempt.
+        return { problem: `no controller accepted them (${asPhotonError(err).code})` };
+      });
+      const isDone = problem === undefined || isFinal === true;
+      if (isFinal) this.#lose(`${problem}, as for lines that are too old or too long`);
+      const failure = isDone || failures < reportedAfterFailures ? undefined : problem;
+      if (failure !== undefined && failure !== this.#failure) log.warn({}, `could not forward logs: ${failure}`);
+      this.#failure = failure;
+      if (isDone) return true;
+      await clock.sleep(pauseMs(actionBackoff, failures, random.next()), signal).catch(() => undefined);
+    }
+    return false;
+  }
+
+  /** Keeps the first cause of an hour: each other text would be a write to the store. */
+  #lose(problem: string): void {
+    this.#loss = { problem: this.#recentLoss() ?? problem, atMs: this.#options.clock.monotonic() };
+  }
+
+  #recentLoss(): string | undefined {
+    return this.#loss && this.#options.clock.monotonic() - this.#loss.atMs < lossShownMs ? this.#loss.problem : undefined;
+  }
+
+  /** Saves the positions if they have changed, and forgets the sources that are gone and sent. Never rejects. */
+  async #save(): Promise<void> {
+    const { files, log, paths } = this.#options;
+    for (const [name, { isGone, read, reader, sent }] of this.#sources)
+      if (isGone && !reader && read === sent && !this.#stop.signal.aborted) this.#sources.delete(name);
+    const sources = [...this.#sources.values()].map(({ id, sent, service, stack }): SavedSource => ({ service, id, stack, sent }));
+    const text = JSON.stringify({ since: this.since, sources });
+    if (text === this.#savedText) return;
+    this.#savedText = text;
+    await this.#saves
+      .add(() => files.write(paths.forwardedLogs, text, 0o600))
+      .catch((err: unknown) => log.warn({ err }, 'could not save which logs were forwarded'));
+  }
+}
+
+function labelsOf({ id, service, stack }: SavedSource): LogStream['stream'] {
+  return service === ownPrograms ? { program: id } : { service, instance: id, ...(stack !== undefined && { stack }) };
+}

@@ -1,0 +1,43 @@
+// log-forwarding enable|status|disable: manages the receiver of all logs.
+import { type Command, Option } from '@commander-js/extra-typings';
+import { printText, printWarnings } from '#cli/output/result.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import { visible } from '#platform/terminal.ts';
+
+export function addLogForwardingCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
+  const group = program.command('log-forwarding').description('send all logs to Loki or VictoriaLogs');
+  group
+    .command('enable <url>')
+    .description("set or replace the receiver, after it has accepted a test line; the URL is that of Loki's push API")
+    .option('--login <user>', 'use basic authentication; read the password from the terminal or stdin')
+    .addOption(new Option('--bearer', 'use a bearer token; read it from the terminal or stdin').conflicts('login'))
+    .option('--tenant <id>', 'tenant of Loki')
+    .run(async (context, url, { bearer, login: user, tenant }) => {
+      const read = async (prompt: string) => (await context.terminal.ask?.(prompt, true)) ?? new TextDecoder().decode(await stdin()).trim();
+      const password = bearer ? await read('Token: ') : user === undefined ? undefined : await read('Password: ');
+      const enabled = await context.ops.enableLogForwarding({ url, user, password, tenant });
+      printWarnings(context, enabled);
+      printText(context, enabled, ({ host }) => `${host} accepted a test line, and gets all logs from now on\n`);
+    });
+  group
+    .command('status')
+    .description('show the receiver, and the nodes whose lines do not reach it; exit with 1 if there are any')
+    .run(async (context) => {
+      const status = await context.ops.logForwardingStatus();
+      printText(context, status, ({ problems, receiver }) => {
+        const head = receiver ? `logs go to ${receiver.host} since ${receiver.since}` : 'logs are not forwarded';
+        return [head, ...problems.map(({ message, node_id: id }) => `${id}: ${message}`)].map((line) => `${visible(line)}\n`).join('');
+      });
+      return status.problems.length > 0 ? exitCodes.failed : exitCodes.done;
+    });
+  group
+    .command('disable')
+    .description("stop sending logs, and delete the receiver's login")
+    .run(async (context) =>
+      printText(
+        context,
+        await context.ops.disableLogForwarding(),
+        ({ changed }) => `logs are ${changed ? 'no longer' : 'not'} forwarded\n`,
+      ),
+    );
+}

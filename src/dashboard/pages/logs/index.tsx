@@ -1,0 +1,136 @@
+// The output of a service or a stack. The agents search it, so a search also finds lines that are older than those on the page.
+import { useMutation } from '@tanstack/react-query';
+import { useEffect, useLayoutEffect, useRef, useState } from 'react';
+import { useSearchParams } from 'wouter';
+import { useRecords } from '#dashboard/api/queries.ts';
+import { Empty, Failure, Notice } from '#dashboard/ui/layout.tsx';
+import { count } from '#dashboard/ui/text.tsx';
+import { TimeRangePicker, useTimeRange } from '#dashboard/ui/time-range.tsx';
+import { LogLine } from './line.tsx';
+import { download, mostLines, type Selection, useLines } from './lines.ts';
+
+interface LogsProps {
+  /** Of the service or the stack. */
+  name: string;
+  subjects: readonly string[];
+  /** The user can choose one of these instead. `kind` is its parameter in the address. */
+  parts: { kind: 'instance' | 'service'; label: string; ids: readonly string[] };
+}
+
+const liveTail = 300;
+const mostMissing = 5;
+
+export function ServiceLogs({ service: { name } }: { service: { name: string } }) {
+  const ids = useRecords('instance', name).data?.map(({ instance_id: id }) => id) ?? [];
+  return <Logs name={name} subjects={[`service/${name}`]} parts={{ kind: 'instance', label: 'Instance', ids }} />;
+}
+
+export function StackLogs({ stack, services }: { stack: string; services: readonly { service: string }[] }) {
+  const ids = services.map(({ service }) => service).sort();
+  if (ids.length === 0) return <Empty title="The stack has no services yet" />;
+  return <Logs name={stack} subjects={ids.map((id) => `service/${id}`)} parts={{ kind: 'service', label: 'Service', ids }} />;
+}
+
+function Logs({ name, subjects, parts: { kind, label, ids } }: LogsProps) {
+  const [parameters, setParameters] = useSearchParams();
+  const [range] = useTimeRange();
+  const [grep, part] = [parameters.get('search') ?? '', parameters.get(kind) ?? ''];
+  const set = (key: string, value: string): void => {
+    const entries = Object.entries({ ...Object.fromEntries(parameters), [key]: value });
+    setParameters(new URLSearchParams(entries.filter(([, one]) => one !== '')), { replace: true });
+  };
+  const previous = parameters.has('previous');
+  const selection = { subjects: part ? [`${kind}/${part}`] : [...subjects], previous, ...range, ...(grep && { grep }) };
+  return (
+    <div className="column">
+      <div className="row">
+        <input
+          type="search"
+          className="grow"
+          aria-label="Search the logs"
+          placeholder="Search the logs"
+          maxLength={256}
+          value={grep}
+          onChange={({ target }) => set('search', target.value)}
+        />
+        <select aria-label={label} value={part} onChange={({ target }) => set(kind, target.value)}>
+          <option value="">All {kind}s</option>
+          {[...new Set([...ids, part])].map((id) => id && <option key={id}>{id}</option>)}
+        </select>
+        <TimeRangePicker unlimited="Live" />
+        <label className="row">
+          <input type="checkbox" checked={previous} onChange={({ target }) => set('previous', target.checked ? '1' : '')} />
+          Only previous instances
+        </label>
+      </div>
+      <Lines selection={selection} prefix={`${name}-`} />
+      <Download key={JSON.stringify(selection)} selection={selection} name={`${part || name}.log`} />
+    </div>
+  );
+}
+
+function Lines({ selection, prefix }: { selection: Selection; prefix: string }) {
+  const { grep = '', previous, since, until } = selection;
+  const [follow, isSearch] = [until === undefined && !previous, grep !== '' || (since ?? until) !== undefined];
+  const { lines, missing, isDone, error } = useLines({ ...selection, follow, tail: isSearch ? mostLines : liveTail });
+  const view = useRef<HTMLDivElement>(null);
+  const isAtEnd = useRef(true);
+  useLayoutEffect(() => {
+    if (isAtEnd.current) view.current?.scrollTo(0, view.current.scrollHeight);
+  }, [lines]);
+  const nothing = `${isSearch ? 'No line matches' : 'No output'}${isDone ? '' : ' yet'}.`;
+  return (
+    <>
+      {error && <Failure error={error} />}
+      {missing.length > 0 && (
+        <Notice tone="warn" title="Some output is missing">
+          {missing.slice(0, mostMissing).map((message) => (
+            <p key={message}>{message}</p>
+          ))}
+          {missing.length > mostMissing && <p>And {missing.length - mostMissing} more. The download lists them all.</p>}
+        </Notice>
+      )}
+      <div
+        ref={view}
+        className="card logs"
+        role="log"
+        aria-label="Logs"
+        aria-live="off"
+        tabIndex={0}
+        onScroll={({ currentTarget: one }) => (isAtEnd.current = one.scrollHeight - one.scrollTop - one.clientHeight < 20)}
+      >
+        {lines.length >= (isSearch ? mostLines : liveTail) && (
+          <p className="muted">These are the last lines. For earlier ones, choose a time range or download them.</p>
+        )}
+        {lines.map((line) => (
+          <LogLine key={line.number} line={line} prefix={prefix} search={grep} />
+        ))}
+        {lines.length === 0 && !error && missing.length === 0 && <p className="muted">{follow || isDone ? nothing : 'Searching…'}</p>}
+      </div>
+    </>
+  );
+}
+
+function Download({ selection, name }: { selection: Selection; name: string }) {
+  const [lines, setLines] = useState(0);
+  const stop = useRef<AbortController>(undefined);
+  useEffect(() => () => stop.current?.abort(), []);
+  const saving = useMutation({
+    onMutate: () => setLines(0),
+    mutationFn: () => download(selection, name, setLines, (stop.current = new AbortController()).signal),
+  });
+  return (
+    <>
+      <div className="row">
+        <button type="button" onClick={() => (saving.isPending ? stop.current?.abort() : saving.mutate())}>
+          {saving.isPending ? 'Cancel the download' : 'Download'}
+        </button>
+        <span className="muted" role="status">
+          {saving.isPending && `Read ${count(lines, 'line')}…`}
+          {saving.data === false && 'The file is incomplete. Its lines with # say why.'}
+        </span>
+      </div>
+      {saving.error && !stop.current?.signal.aborted && <Failure error={saving.error} />}
+    </>
+  );
+}

@@ -1,0 +1,50 @@
+// One line of output, with its colours.
+// Guarantees: it stays text, and an app can neither hide a part of it nor make it unreadable: it chooses only hue and weight.
+import Anser from 'anser';
+import { type CSSProperties, memo } from 'react';
+import { printable } from '#dashboard/ui/text.tsx';
+import type { Line } from './lines.ts';
+
+// oxlint-disable-next-line no-control-regex -- the sequences that set colours
+const colourSequence = /(\u001b\[[0-9;]{0,64}m)/;
+/** A line with more colours or matches is shown without them. */
+const mostParts = 100;
+const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
+
+function Marked({ text, search }: { text: string; search: string }) {
+  const parts = search ? text.split(search) : [text];
+  return parts.length > mostParts ? text : parts.flatMap((part, at) => (at === 0 ? [part] : [<mark key={at}>{search}</mark>, part]));
+}
+
+function Coloured({ text, search }: { text: string; search: string }) {
+  const parts = text.split(colourSequence, 2 * mostParts + 1);
+  if (parts.length === 1 || parts.length > 2 * mostParts) return <Marked text={printable(text)} search={search} />;
+  const clean = parts.map((part, at) => (at % 2 === 1 ? part : printable(part))).join('');
+  return Anser.ansiToJson(clean, { remove_empty: true }).map(({ bg, content, decorations, fg }, at) => {
+    const colour = bg || fg;
+    const style = { '--ansi': colour ? `rgb(${colour})` : undefined, fontWeight: decorations.includes('bold') ? 700 : undefined };
+    return (
+      <span key={at} className={colour ? 'ansi' : undefined} style={style as CSSProperties}>
+        <Marked text={content} search={search} />
+      </span>
+    );
+  });
+}
+
+/** `prefix`: of the instance's id, which is left out. */
+export const LogLine = memo(({ line: { from, text }, prefix, search }: { line: Line; prefix: string; search: string }) => {
+  if (!from) return <p className="muted">{printable(text)}</p>;
+  const date = new Date(from.time);
+  const day = date.toDateString() === new Date().toDateString() ? '' : `${date.toLocaleDateString()} `;
+  return (
+    <p>
+      <time className="muted" dateTime={from.time} title={from.time}>
+        {Number.isNaN(date.getTime()) ? '' : day + clock.format(date)}
+      </time>
+      <span className="muted">{from.instance.startsWith(prefix) ? from.instance.slice(prefix.length) : from.instance}</span>
+      <span>
+        <Coloured text={text} search={search} />
+      </span>
+    </p>
+  );
+});

@@ -1,0 +1,15 @@
+// Reasons that are about the forwarding of logs.
+import { row } from '#model/core/reason-row.ts';
+
+export const logReasons = {
+  log_forwarding_failed: row(
+    { problem: 'text' },
+    ({ problem }) => `could not forward logs: ${problem}; the agent retries from the same line`,
+    'check the receiver, or set another one: photoncloud-ctl log-forwarding enable URL',
+  ),
+  logs_lost: row(
+    { problem: 'text' },
+    ({ problem }) => `the receiver of logs lacks lines: ${problem}`,
+    'check the limits of the receiver, and whether it keeps up: photoncloud-ctl log-forwarding status. This warning ends an hour after the last loss',
+  ),
+} as const;

@@ -1,0 +1,86 @@
+// Sets the receiver of all logs, and shows which nodes do not send. No operation returns its URL or login.
+import { isLocalHost } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClusterMeta, Node } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import { logReasons } from '#model/logs/reasons.ts';
+import { logReceiverSecret } from '#model/secrets/secrets.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { changeRecord, hasSecret, readValid } from '#ops/store/change.ts';
+import { listKind, readRecords } from '#ops/store/read.ts';
+import { keyIdsOf } from '#plan/core/entries.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
+import type { LogReceiver } from '#plan/logs/forwarding.ts';
+
+export interface NewLogReceiver {
+  /** Of Loki's push API, without a login. */
+  url: string;
+  /** For basic authentication. */
+  user?: string | undefined;
+  /** Without `user`, a bearer token. */
+  password?: string | undefined;
+  /** Loki's `X-Scope-OrgID`. */
+  tenant?: string | undefined;
+}
+
+export interface LogForwardingStatus {
+  /** Absent if logs are not forwarded. */
+  receiver?: Omit<NonNullable<ClusterMeta['log_forwarding']>, 'version'>;
+  /** Why lines of these nodes are missing or late. */
+  problems: { node_id: string; message: string }[];
+}
+
+/**
+ * Forwards all logs from now on, after the receiver has accepted a test line. If it replaces a receiver, it gets the lines that were not
+ * sent yet. Throws `invalid_argument`.
+ * @role operator, changes, secret
+ */
+export async function enableLogForwarding(context: SecretsContext, input: NewLogReceiver): Promise<{ host: string; warnings: string[] }> {
+  const { password, tenant, user } = input;
+  const url = URL.parse(input.url);
+  if (!url || !['https:', 'http:'].includes(url.protocol) || url.username + url.password !== '' || url.host.length > 300)
+    throw new PhotonError('invalid_argument', 'the URL is invalid', {
+      expected: 'one that starts with https:// or http://, without a login',
+    });
+  if (password === '' || (user !== undefined && password === undefined))
+    throw new PhotonError('invalid_argument', 'the password is missing');
+  const authorization = user === undefined ? `Bearer ${password}` : `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`;
+  const headers = { ...(password !== undefined && { authorization }), ...(tenant !== undefined && { 'x-scope-orgid': tenant }) };
+  if (!Object.values(headers).every((value) => /^[ -~]+$/.test(value)))
+    throw new PhotonError('invalid_argument', 'the token or the tenant is invalid', { expected: 'printable ASCII characters' });
+  await readValid(context, 'cluster', []);
+  const value = Buffer.from(JSON.stringify({ url: url.href, headers } satisfies LogReceiver));
+  const { version } = await withSecrets(context, (secrets) => secrets.put({ ...logReceiverSecret, value }));
+  const { host } = url;
+  await changeRecord(context, 'cluster', [], (meta) => ({
+    ...meta,
+    log_forwarding: { host, version, since: meta.log_forwarding?.since ?? timestamp(context.clock.now()) },
+  }));
+  const isPlain = url.protocol === 'http:' && !isLocalHost(url.hostname);
+  return { host, warnings: isPlain ? [`the logs and any login reach ${host} unencrypted; outside a private network, use https://`] : [] };
+}
+
+/** Stops the forwarding of logs, and deletes the receiver's login. Lines that were not sent yet are never sent. @role operator, changes */
+export async function disableLogForwarding(context: SecretsContext): Promise<{ changed: boolean }> {
+  const { changed } = await changeRecord(context, 'cluster', [], ({ log_forwarding: _setting, ...meta }) => meta);
+  if (await hasSecret(context, logReceiverSecret)) await withSecrets(context, (secrets) => secrets.delete(logReceiverSecret));
+  return { changed };
+}
+
+/** Returns the receiver of logs, and the nodes whose lines do not reach it. @role viewer */
+export async function logForwardingStatus(context: OpContext): Promise<LogForwardingStatus> {
+  const setting = (await readValid(context, 'cluster', [])).record.log_forwarding;
+  if (!setting) return { problems: [] };
+  const [nodes, leases] = await Promise.all([readRecords(context, 'node'), listKind(context, 'liveness')]);
+  const alive = new Set(leases.flatMap(keyIdsOf));
+  const problems = nodes.flatMap((node) => problemsOf(node, alive).map((message) => ({ node_id: node.node_id, message })));
+  return { receiver: { host: setting.host, since: setting.since }, problems };
+}
+
+function problemsOf({ api_port: port, conditions = [], node_id: id, policy = {} }: Node, alive: ReadonlySet<string>): string[] {
+  if (!alive.has(id)) return ['its agent does not run, or does not reach the store'];
+  const refusal = port === undefined ? 'its agent serves no API' : functionRefusal('logs', policy);
+  if (refusal !== undefined) return [`it sends nothing: ${refusal}`];
+  return conditions.flatMap(({ message, reason }) => (Object.hasOwn(logReasons, reason) ? message : []));
+}

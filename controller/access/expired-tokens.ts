@@ -3,7 +3,7 @@ import type { ClusterPorts, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { isExpired } from '#plan/access/credentials.ts';
 import { isOldMachine, isOldToken } from '#plan/nodes/join-admission.ts';
 import { commit, type WriteGroup } from '#store/commit.ts';
 
@@ -34,8 +34,7 @@ export async function sweep({ store, clock, clusterId }: ClusterPorts): Promise<
       const parsed = parseEntry(clusterId, kv);
       if (!parsed?.ok) return false;
       if (parsed.kind === 'join-token') return isOldToken(parsed.entry.record, clock.now());
-      if (parsed.kind === 'client-certificate' || parsed.kind === 'credential')
-        return (parseTimestamp(parsed.entry.record.expires_at) ?? 0) < clock.now();
+      if (parsed.kind === 'client-certificate' || parsed.kind === 'credential') return isExpired(parsed.entry.record, clock.now());
       return parsed.kind === 'waiting-machine' && isOldMachine(parsed.entry.record, clock.now());
     });
   const outcomes = await commit(

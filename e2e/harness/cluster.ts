@@ -263,7 +263,7 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
 
 /** Logs in with a new token of this role. `flags`: of `token create`. Returns the flags of a command that uses it. */
 export async function logIn(cluster: Cluster, role: PersonRole, ...flags: string[]): Promise<string[]> {
-  const { token } = await cluster.ctlJson<{ token: string }>(['token', 'create', '--role', role, '--name', role, ...flags]);
+  const { token } = await cluster.ctlJson<{ token: string }>(['token', 'create', '--role', role, ...flags]);
   await addContext(cluster, role, ['--token-file', '-'], token);
   return ['--context', role];
 }

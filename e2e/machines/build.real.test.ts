@@ -83,7 +83,7 @@ test('a changed source updates the service, also for a deployer, which connects 
   assert.equal(await page(), 'hello\ntwo\n');
   assert.match(await cluster.first.must('nft list table inet test'), /counter packets 0 /);
   const id = await idOn(1, 'localhost/shop-web');
-  assert.match((await pushes()).find((line) => line.includes(id)) ?? '', /on node-2 .*api-token.*: localhost\/shop-web:latest/);
+  assert.match((await pushes()).find((line) => line.includes(id)) ?? '', /on node-2 .*pipeline\/.*: localhost\/shop-web:latest/);
 });
 
 test('an instance waits for its image, why names the command that sends it, and the push replaces no image of the node', async () => {

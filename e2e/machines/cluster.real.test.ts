@@ -44,6 +44,12 @@ test('a deployer has neither the rights of an operator nor those of root', async
   assert.match((await cluster.first.run('ls /etc/photoncloud/ca', { user: deployer.user })).stderr, /Permission denied/);
 });
 
+test("install has made the first admin, and root on the controller's machine invites it again", async () => {
+  assert.match(await cluster.first.must('photoncloud-ctl user list'), /^admin +admin +invited/m);
+  assert.match(await cluster.first.must('photoncloud-ctl user invite admin --reset'), /\/invitation#photoncloud_invitation_/);
+  assert.match((await deployer.ctl(['user', 'invite', 'admin', '--reset'])).stderr, /needs the role admin/);
+});
+
 test('the agent and the store run with the given settings', async () => {
   assert.match(await cluster.first.must('pgrep -af /photoncloud-chainfire'), /--quota 128MiB/);
   const refused = await cluster.admin.ctl(['logs', 'web']);

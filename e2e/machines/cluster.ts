@@ -186,7 +186,7 @@ export async function addPerson(first: Machine, role: string): Promise<Person> {
     await first.must(`photoncloud-ctl store credentials --name ${role} --out ${dir}; chown -R ${role} ${dir}`);
     return personOf(first, role, `${dir}/config.toml`);
   }
-  const token = await first.must(`photoncloud-ctl token create --role ${role} --name ${role}`);
+  const token = await first.must(`photoncloud-ctl token create --role ${role}`);
   await first.write(`${dir}/ca.crt`, await first.must('photoncloud-ctl cert root'));
   const person = accountOf(first, role, '');
   const { code, stderr } = await person.ctl(

@@ -107,6 +107,10 @@ export const loginPaths = {
   methods: '/v1/login/methods',
   /** POST `{token}`, the fragment of a link → BrowserSession */
   link: '/v1/login/link',
+  /** POST PasswordLogin → BrowserSession */
+  password: '/v1/login/password',
+  /** The same for other clients → `{token}` */
+  passwordToken: '/v1/login/password/token',
   /** POST → OidcLogin */
   oidc: '/v1/login/oidc',
   /** GET, from the provider: redirects to `/login` with the same query */
@@ -120,14 +124,50 @@ export const loginPaths = {
   /** POST → the options for the authenticator. Its response is the body for `passkey` → BrowserSession */
   passkeyOptions: '/v1/login/passkey/options',
   passkey: '/v1/login/passkey',
-  /** The same to add one, with `{response, name?}` as the second body. */
-  newPasskeyOptions: '/v1/passkeys/options',
-  newPasskey: '/v1/passkeys',
   /** POST: ends the session */
   logout: '/v1/logout',
 } as const;
 
-/** What works at this address, besides links. */
+export interface PasswordLogin {
+  name: string;
+  password: string;
+  /** Of the authenticator app, if the user has set up TOTP. */
+  code?: string;
+}
+
+/**
+ * A user's own login. A change needs a session from the last 10 minutes, and returns 204. Or it has the fragment of an invitation as its
+ * bearer token: it then uses that up, and returns a BrowserSession.
+ */
+export const accountPaths = {
+  /** GET → Account */
+  account: '/v1/account',
+  /** POST NewPassword */
+  password: '/v1/account/password',
+  /** POST → the options for the authenticator. Its response goes to `passkey`, as `{response, name?}` */
+  passkeyOptions: '/v1/account/passkeys/options',
+  passkey: '/v1/account/passkeys',
+} as const;
+
+export interface Account {
+  name: string;
+  has_password: boolean;
+  has_totp: boolean;
+  /** False: the user must log in again before a change. */
+  may_change: boolean;
+}
+
+/** In characters. */
+export const passwordLength = { min: 12, max: 256 } as const;
+
+export interface NewPassword {
+  /** Absent: it stays. */
+  password?: string;
+  /** A seed of 32 characters in base32, and its current code. Absent: TOTP stays as it is. False: turns it off. */
+  totp?: { seed: string; code: string } | false;
+}
+
+/** What works at this address, besides links and passwords. */
 export interface LoginMethods {
   oidc: boolean;
   passkey: boolean;

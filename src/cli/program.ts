@@ -33,6 +33,7 @@ import { addApplyCommands } from '#cli/records/apply.ts';
 import { addDatabaseCommands } from '#cli/databases/db.ts';
 import { addDebugCommand, type Streams } from '#cli/apps/debug.ts';
 import { addCompletionCommands } from '#cli/completion/index.ts';
+import { addUserCommands } from '#cli/access/users.ts';
 import { addCredentialCommands } from '#cli/access/credentials.ts';
 import { addDeleteCommand } from '#cli/records/delete.ts';
 import { addDescribeCommand } from '#cli/explain/describe.ts';
@@ -307,6 +308,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addNodeCommands(program, host.env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
   addNetworkCommands(program);
   addPeerCommands(program);
+  addUserCommands(program);
   addCredentialCommands(program, host.env);
   addAuditCommands(program);
   addAuthCommands(program);

@@ -1,26 +1,35 @@
 // The frame around every page: the login, the navigation, and the state of the connection.
 import { useMutation } from '@tanstack/react-query';
-import { Component, type ReactNode, Suspense, useEffect, useRef } from 'react';
+import { Component, lazy, type ReactNode, Suspense, useEffect, useRef } from 'react';
 import { Link, Route, Switch, useLocation } from 'wouter';
 import { statusOf } from './api/client.ts';
 import { noteChanges, useLiveUpdates } from './api/live.ts';
-import { logOut, useMay, usePerson } from './api/person.ts';
 import { useHasFailed } from './api/queries.ts';
+import { describeRoles, logOut, useMay, usePerson } from './api/person.ts';
 import { Login } from './pages/login.tsx';
 import { type PageRoute, routes } from './routes.ts';
 import { Empty, Failure, Loading, Notice, Page } from './ui/layout.tsx';
 import { Logo } from './ui/logo.tsx';
 import { QuietButton, Status, wordsOf } from './ui/text.tsx';
 
+const Invitation = lazy(async () => ({ default: (await import('./pages/users/invitation.tsx')).Invitation }));
+
 export function App() {
   const { data: person, error } = usePerson();
   const [location] = useLocation();
+  if (location === '/invitation')
+    return (
+      <Suspense>
+        <Invitation />
+      </Suspense>
+    );
   if (location === '/login' || statusOf(error) === 401) return <Login />;
-  if (person) return <Frame name={person.name} roles={person.roles.map(({ role, stack }) => (stack ? `${role} of ${stack}` : role))} />;
+  // With other roles, each page asks again what it may offer.
+  if (person) return <Frame key={describeRoles(person.roles)} name={person.name} roles={describeRoles(person.roles)} />;
   return <main className="alone">{error ? <Failure error={error} /> : <Loading />}</main>;
 }
 
-function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
+function Frame({ name, roles }: { name: string; roles: string }) {
   const connection = useLiveUpdates();
   const [location] = useLocation();
   const logout = useMutation({ mutationFn: logOut });
@@ -50,7 +59,7 @@ function Frame({ name, roles }: { name: string; roles: readonly string[] }) {
         <div className="person">
           <div className="grow">
             <strong>{name}</strong>
-            <small className="muted">{roles.join(', ')}</small>
+            <small className="muted">{roles}</small>
           </div>
           <QuietButton onClick={() => logout.mutate()}>Log out</QuietButton>
         </div>

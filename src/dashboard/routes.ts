@@ -7,13 +7,14 @@ import { EventsPage } from './pages/events.tsx';
 import { Jobs } from './pages/jobs.tsx';
 import { Nodes } from './pages/nodes.tsx';
 import { Overview } from './pages/overview.tsx';
-import { People } from './pages/people.tsx';
 import { Secrets } from './pages/secrets.tsx';
 import { Service } from './pages/service/index.tsx';
 import { Stack } from './pages/stack/index.tsx';
 import { Volumes } from './pages/volumes/index.tsx';
 
 const Settings = lazy(async () => ({ default: (await import('./pages/settings/index.tsx')).Settings }));
+const Users = lazy(async () => ({ default: (await import('./pages/users/index.tsx')).Users }));
+const Account = lazy(async () => ({ default: (await import('./pages/users/account.tsx')).Account }));
 
 export interface PageRoute {
   /** A pattern of wouter; the page reads its parts with `useParams`. */
@@ -33,9 +34,10 @@ export const routes: readonly PageRoute[] = [
   { path: '/jobs/:job?/:run?', page: Jobs, label: 'Jobs' },
   { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },
   { path: '/secrets/:first?/:second?', page: Secrets, label: 'Secrets', needs: 'listSecrets' },
-  { path: '/people', page: People, label: 'People' },
   { path: '/events', page: EventsPage },
   { path: '/advice', page: lazy(async () => ({ default: (await import('./pages/advice.tsx')).Advice })) },
+  { path: '/users', page: Users, label: 'Users', needs: 'listUsers' },
   { path: '/audit', page: Audit, label: 'Audit', needs: 'listAudit' },
   { path: '/settings/:tab?', page: Settings, label: 'Settings' },
+  { path: '/account', page: Account, label: 'Account' },
 ];

@@ -21,10 +21,14 @@ export { deleteSecret, listSecrets, readPublicKey, secretHistory, setSecret, sho
 // Registry logins
 export { listLogins, loginRegistry, logoutRegistry, testLogin } from '#ops/images/registries.ts';
 
+// Users
+export { deleteUser, disableUser, inviteUser, listUsers, setUserRoles } from '#ops/access/users.ts';
+
 // Tokens, sessions and passkeys
 export {
   createApiToken,
   createLoginLink,
+  createPersonalToken,
   deletePasskey,
   endSession,
   listApiTokens,

@@ -92,9 +92,24 @@ const changes: Row = [
   },
 ];
 
+const passwordLogin = body(objectOf({ name: text, password: text, code: text }, ['name', 'password']));
+
 const logins: Row[] = [
-  ['GET /v1/login/methods', 'readLoginMethods', 'What works at this address, besides links.', answer('The methods.', ref('LoginMethods'))],
+  [
+    'GET /v1/login/methods',
+    'readLoginMethods',
+    'What works at this address, besides links and passwords.',
+    answer('The methods.', ref('LoginMethods')),
+  ],
   ['POST /v1/login/link', 'logInByLink', 'Logs in once with the fragment of a login link.', session, body(objectOf({ token: text }))],
+  ['POST /v1/login/password', 'logInByPassword', 'Logs a browser in with a password, and the code for TOTP.', session, passwordLogin],
+  [
+    'POST /v1/login/password/token',
+    'logInByPasswordForToken',
+    'Logs another client in with a password, and the code for TOTP.',
+    answer('The token of a session.', objectOf({ token: text })),
+    passwordLogin,
+  ],
   [
     'POST /v1/login/oidc',
     'beginOidcLogin',
@@ -122,13 +137,28 @@ const logins: Row[] = [
   ['POST /v1/logout', 'logOut', 'Ends the session of the request.', done('The session has ended.')],
 ];
 
-const passkeys: Row[] = [
-  ['POST /v1/passkeys/options', 'beginNewPasskey', 'Begins to add a passkey.', webAuthn],
+const changed = { ...session, ...done('It is changed. With an invitation, the status is 200.') };
+
+const account: Row[] = [
   [
-    'POST /v1/passkeys',
+    'GET /v1/account',
+    'readAccount',
+    'The user of the session, or of an invitation as the bearer token.',
+    answer('The user.', ref('Account')),
+  ],
+  [
+    'POST /v1/account/password',
+    'setPassword',
+    "Sets the user's password, or its TOTP: `seed` and its `code`, or false. Needs an invitation, or a session from the last 10 minutes.",
+    changed,
+    body(objectOf({ password: text, totp: { anyOf: [objectOf({ seed: text, code: text }), { type: 'boolean' }] } }, [])),
+  ],
+  ['POST /v1/account/passkeys/options', 'beginNewPasskey', 'Begins to add a passkey.', webAuthn],
+  [
+    'POST /v1/account/passkeys',
     'addPasskey',
-    "Adds a passkey, with the authenticator's response.",
-    done('The passkey is added.'),
+    "Adds a passkey, with the authenticator's response. Needs an invitation, or a session from the last 10 minutes.",
+    changed,
     body(objectOf({ response: object, name: text }, ['response'])),
   ],
 ];
@@ -240,7 +270,7 @@ function routesOf(tag: string, rows: readonly Row[], common: Partial<Route> = {}
 export const otherRoutes: readonly [string, Route][] = [
   ...routesOf('Changes', [changes]),
   ...routesOf('Logins', logins, { security: [] }),
-  ...routesOf('Logins', passkeys),
+  ...routesOf('Logins', account),
   ...routesOf('Clients', clients),
   ...routesOf('Agents', agents),
   ...routesOf('Webhooks', [webhook], { security: [] }),

@@ -9,6 +9,7 @@ import { paths } from '#api/protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Person } from '#plan/access/person.ts';
 import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
+import { addAccountRoute } from './account.ts';
 import { Callers, type CallersOptions } from './callers.ts';
 import { addChangesRoute } from './changes.ts';
 import { Computations } from './computations.ts';
@@ -22,6 +23,7 @@ import { OwnerCache } from './owner-cache.ts';
 import { addRelayRoutes } from './person-agents.ts';
 import { limitOfActs } from './person-store.ts';
 import { addPasskeyRoutes } from './passkeys.ts';
+import { addPasswordRoutes } from './passwords.ts';
 import { addSecretRoutes } from './secret-routes.ts';
 import { webhookRoute } from './webhooks.ts';
 
@@ -89,7 +91,9 @@ export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
   addDocumentRoutes(app);
   addLoginRoutes(app, options);
   addOidcRoutes(app, options);
+  addAccountRoute(app, options);
   addPasskeyRoutes(app, options);
+  addPasswordRoutes(app, options);
   addDashboardRoute(app);
   addSecretRoutes(app, options);
   await app.register(webhookRoute(options));

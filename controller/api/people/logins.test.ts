@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { Agent } from 'node:https';
 import { finished } from 'node:stream/promises';
 import { after, before, describe, test } from 'node:test';
-import { changesPath, loginPaths, operationPath, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
+import { accountPaths, changesPath, loginPaths, operationPath, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
 import { sweep } from '#controller/access/expired-tokens.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import type { CredentialSummary } from '#ops/access/credentials.ts';
+import type { CredentialSummary } from '#ops/access/logins.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
 import { audited, browserOf, halvesOf, linkOf, post, sessionOf } from './testing/logins.ts';
@@ -29,8 +29,9 @@ describe('tokens, links and sessions', () => {
   const change = async (key: string, fields: object) =>
     api.put(key, { ...(JSON.parse((await api.store.get(key)).kv?.value ?? '') as object), ...fields });
   async function createToken(role = 'viewer') {
-    const { id, token } = (await api.call('createApiToken', { role, ttlMs: 3_600_000 }, admin)).body as { id: string; token: string };
-    return { id, token, headers: { authorization: `Bearer ${token}` } };
+    const created = (await api.call('createApiToken', { role, ttlMs: 3_600_000 }, admin)).body as CredentialSummary & { token: string };
+    const { id, name, token } = created;
+    return { id, name, token, headers: { authorization: `Bearer ${token}` } };
   }
 
   // First, because the audit records only so many refusals at once.
@@ -48,13 +49,13 @@ describe('tokens, links and sessions', () => {
   });
 
   test('a token has its role at every controller, and the store has only its hash', async () => {
-    const { headers, id, token } = await createToken();
+    const { headers, id, name, token } = await createToken();
     assert.equal(await statusOf({ headers, controller: 1 }), 200);
     assert.equal((await api.call('cordonNode', { node: 'n1' }, { headers })).status, 403);
     const { kvs } = await api.store.list('');
     assert.ok(!kvs.some(({ value }) => value.includes(token.slice(-64))));
     assert.match(kvs.find(({ key }) => key.endsWith(id))?.key ?? '', /^secrets\//);
-    await audited(api, { actor: 'admin', action: 'api_token_created', subject: `api-token/${id}` });
+    await audited(api, { actor: 'admin', action: 'api_token_created', subject: `api-token/${name}` });
     assert.equal(await statusOf({ headers: { authorization: `Bearer ${token.slice(0, -64)}${'0'.repeat(64)}` } }), 401);
   });
 
@@ -169,7 +170,7 @@ describe('tokens, links and sessions', () => {
     for (const caller of [await browserOf(api, admin), admin]) {
       const having = (headers: object): TestRequest => ({ ...caller, agent, headers: { ...caller.headers, ...headers } });
       for (const headers of foreign) {
-        for (const path of [operationPath('listSessions'), loginPaths.link, loginPaths.logout, loginPaths.newPasskeyOptions])
+        for (const path of [operationPath('listSessions'), loginPaths.link, loginPaths.logout, loginPaths.password, accountPaths.password])
           assert.equal((await post(api, path, { token }, having(headers))).status, 403, `${path} ${JSON.stringify(headers)}`);
         const upgrade = { ...headers, connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-version': '13' };
         for (const all of [headers, upgrade]) assert.equal((await api.send(changesPath, having(all))).resume().statusCode, 403);
@@ -183,7 +184,7 @@ describe('tokens, links and sessions', () => {
   });
 
   test('at an IP address, the error says what passkeys need', async () => {
-    const { body } = await post(api, loginPaths.newPasskeyOptions, {}, admin);
+    const { body } = await post(api, accountPaths.passkeyOptions, {}, admin);
     assert.match(body['detail'] ?? '', /host name with a trusted certificate/);
   });
 });

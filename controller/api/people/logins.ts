@@ -9,16 +9,15 @@ import { credentialRules, type Holder, holderOfCredential } from '#plan/access/c
 import type { Write } from '#store/commit.ts';
 import { type Credentials, deletionOf } from '#store/access/credentials.ts';
 import type { Vault } from '#store/secrets/vault.ts';
-import type { Clock } from '#platform/ports.ts';
+import type { Clock, ClusterStore } from '#platform/ports.ts';
 import { originOf, SessionHalves } from './browser.ts';
 import type { Callers } from './callers.ts';
 
-export interface LoginOptions {
+export interface LoginOptions extends ClusterStore {
   callers: Callers;
   credentials: Credentials;
   vault: Vault;
   clock: Clock;
-  clusterId: string;
 }
 
 export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): void {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { after, before, describe, test } from 'node:test';
-import { loginPaths } from '#api/people-protocol.ts';
+import { accountPaths, loginPaths } from '#api/people-protocol.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Account, type OidcProvider, startOidcProvider } from '#e2e/harness/servers/oidc-provider.ts';
 import { keyOf } from '#model/core/keys.ts';
-import type { CredentialSummary } from '#ops/access/credentials.ts';
+import type { CredentialSummary } from '#ops/access/logins.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
 import { audited, browserOf, halvesOf, post, sessionOf } from './testing/logins.ts';
@@ -81,7 +81,7 @@ describe('logins at an OIDC provider', () => {
     assert.deepEqual(session.roles, [{ role: 'viewer' }, { role: 'deployer', stack: 'shop' }]);
     assert.match((await finish(begun)).error ?? '', /invalid_grant/);
     const named = { headers: { ...headers, 'x-forwarded-host': 'cloud.example' } };
-    assert.match((await post(api, loginPaths.newPasskeyOptions, {}, named)).body['detail'] ?? '', /would outlive your account/);
+    assert.match((await post(api, accountPaths.passkeyOptions, {}, named)).body['detail'] ?? '', /only an invited user has/);
   });
 
   test("another browser can't finish a login", async () => {

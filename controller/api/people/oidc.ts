@@ -94,7 +94,7 @@ class OidcLogins {
     if (typeof tokens === 'string') return { waiting: tokens };
     const holder = await this.#holder(request, provider, tokens);
     const { record, secret } = await this.#options.credentials.create({ type: 'session', ...holder, name: 'oidc, for the CLI' });
-    return { token: secret, expires_at: record.expires_at };
+    return { token: secret, expires_at: record.expires_at ?? '' };
   }
 
   /** Returns the user of these tokens. Some providers put groups into the ID token, others only into the user info. */

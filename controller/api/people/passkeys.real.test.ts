@@ -2,21 +2,23 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { loginPaths } from '#api/people-protocol.ts';
+import { accountPaths, loginPaths } from '#api/people-protocol.ts';
 import { startsRealPart } from '#e2e/harness/real-parts.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
-import type { CredentialSummary } from '#ops/access/credentials.ts';
+import type { CredentialSummary } from '#ops/access/logins.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
-import { browserOf, halvesOf, post, sessionOf } from './testing/logins.ts';
+import { browserOf, halvesOf, invite, post, sessionOf } from './testing/logins.ts';
 
 let api: TestApi;
 let browser: Browser;
 let page: Page;
+let admin: TestRequest;
 const origin = 'https://cloud.example';
 
 before(async () => {
   startsRealPart('Chromium');
   api = await startTestApi(2);
+  admin = { headers: await api.token([{ role: 'admin' }]) };
   browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--disable-gpu'], timeout: patienceMs });
   page = await browser.newPage();
   page.setDefaultTimeout(patienceMs);
@@ -49,32 +51,36 @@ function askAuthenticator(verb: 'create' | 'get', options: object): Promise<obje
   return page.evaluate(`navigator.credentials.${verb}({ publicKey: ${publicKey} }).then((one) => one.toJSON())`);
 }
 
-async function addPasskey(session: TestRequest): Promise<void> {
-  const response = await askAuthenticator('create', (await post(api, loginPaths.newPasskeyOptions, {}, at(0, session))).body);
-  const stranger = { headers: await api.token([{ role: 'viewer' }], 'stranger') };
-  assert.equal((await post(api, loginPaths.newPasskey, { response }, at(1, stranger))).status, 400);
-  const { body, status } = await post(api, loginPaths.newPasskey, { response, name: 'laptop' }, at(1, session));
-  assert.equal(status, 204, JSON.stringify(body));
+async function addPasskey(owner: TestRequest) {
+  const response = await askAuthenticator('create', (await post(api, accountPaths.passkeyOptions, {}, at(0, owner))).body);
+  const stranger = await invite(api, admin, { name: `stranger-${api.random.hex(4)}`, roles: [{ role: 'viewer' }] });
+  assert.equal((await post(api, accountPaths.passkey, { response }, at(1, stranger))).status, 400);
+  const added = await post(api, accountPaths.passkey, { response, name: 'laptop' }, at(1, owner));
+  assert.equal(added.status, 200, JSON.stringify(added.body));
+  return added;
 }
 
 const answer = async (more = {}) => askAuthenticator('get', { ...(await post(api, loginPaths.passkeyOptions, {}, at(0))).body, ...more });
 const logIn = (body: object, host?: string) => post(api, loginPaths.passkey, body, at(1, {}, host));
 
-test('a passkey outlives the session that added it, and ends with its certificate', async () => {
-  const certificate = await api.certificate('operator', 'anna');
-  const first = await browserOf(api, { certificate });
-  await addPasskey(first);
+test("a passkey uses up its invitation, has its user's present roles, and ends with a new invitation", async () => {
+  const invitation = await invite(api, admin, { name: 'anna', roles: [{ role: 'operator' }] });
+  const first = { headers: halvesOf(await addPasskey(invitation)) };
+  const optionsFor = async (caller: TestRequest) => (await post(api, accountPaths.passkeyOptions, {}, at(0, caller))).status;
+  assert.deepEqual([await optionsFor(invitation), await optionsFor(await browserOf(api, first)), await optionsFor(admin)], [401, 403, 404]);
   await post(api, loginPaths.logout, {}, first);
+  await api.call('setUserRoles', { name: 'anna', roles: [{ role: 'viewer' }] }, admin);
   const second = { headers: halvesOf(await logIn(await answer())) };
   const { name, roles, user } = (await sessionOf(api, second)) as CredentialSummary;
-  assert.deepEqual([name, roles, user], ['passkey', [{ role: 'operator' }], 'anna']);
-  await certificate.close();
+  assert.deepEqual([name, roles, user], ['passkey', [{ role: 'viewer' }], 'anna']);
+  const [passkey] = (await api.call('listPasskeys', {}, second)).body as CredentialSummary[];
+  assert.equal((await api.call('deletePasskey', { id: passkey?.id }, await browserOf(api, second))).status, 403);
+  await invite(api, admin, { name: 'anna', reset: true });
   assert.deepEqual([await sessionOf(api, second), (await logIn(await answer())).status], [401, 401]);
 });
 
 test('an answer logs in once, and only at the origin of its passkey', async () => {
-  const session = await browserOf(api, { certificate: await api.certificate('operator', 'anna') });
-  await addPasskey(session);
+  const session = { headers: halvesOf(await addPasskey(await invite(api, admin, { name: 'anna', reset: true }))) };
   const [older, newer] = [await answer(), await answer()];
   const used = await logIn(newer);
   assert.deepEqual([used.status, (await logIn(newer)).status, (await logIn(older)).status], [200, 401, 401]);

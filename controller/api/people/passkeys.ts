@@ -1,16 +1,17 @@
-// Adds passkeys, and logs people in with them.
+// Adds passkeys to users, and logs users in with them.
 // Guarantees: each step may reach another controller, and a stranger's request writes nothing: a challenge has its time and a signature.
 // A challenge logs in at most once. A passkey works only at the origin at which it was added.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { AuthenticationResponseJSON, RegistrationResponseJSON } from '@simplewebauthn/server';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { type BrowserSession, loginPaths } from '#api/people-protocol.ts';
+import { accountPaths, type BrowserSession, loginPaths } from '#api/people-protocol.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { type Holder, holderForPasskey, holderOfCredential } from '#plan/access/credentials.ts';
+import { holderOfCredential } from '#plan/access/credentials.ts';
+import { accountHooks, addToAccount, ownerOf } from './account.ts';
 import { originOf } from './browser.ts';
 import { hostNameOf, type LoginOptions, startSession, textIn } from './logins.ts';
 
@@ -20,7 +21,7 @@ const idOf = (credentialId: string): string => sha256Hex(credentialId).slice(0, 
 
 export function addPasskeyRoutes(app: FastifyInstance, options: LoginOptions): void {
   const { callers, clusterId, credentials } = options;
-  const [open, known] = [{ onRequest: callers.admitStranger }, { onRequest: callers.admit }];
+  const [open, known] = [{ onRequest: callers.admitStranger }, accountHooks(options)];
   app.post(loginPaths.passkeyOptions, open, async (request, reply) => {
     callers.countAttempt(request);
     const asked = { rpID: relyingParty(request), challenge: await newChallenge(options, 'login'), timeout };
@@ -30,36 +31,34 @@ export function addPasskeyRoutes(app: FastifyInstance, options: LoginOptions): v
     callers.countAttempt(request);
     await reply.send(await logIn(options, request, reply));
   });
-  app.post(loginPaths.newPasskeyOptions, known, async (request, reply) => {
+  app.post(accountPaths.passkeyOptions, known, async (request, reply) => {
     const rpID = relyingParty(request);
-    const { user } = ownerOf(options, request);
+    const { holder, proof } = await ownerOf(options, request);
+    const { user } = holder;
     const own = (await credentials.list('passkey')).filter(({ record }) => record.user === user);
     const excludeCredentials = [];
     for (const { record } of own)
-      if (record.passkey && (await credentials.isValid(record))) excludeCredentials.push({ id: record.passkey.credential_id });
+      if (record.passkey && (await credentials.current(record))) excludeCredentials.push({ id: record.passkey.credential_id });
     const registration = await (await library()).generateRegistrationOptions({
       rpName: `PhotonCloud ${clusterId}`,
       rpID,
       userName: user,
       userID: new Uint8Array(Buffer.from(sha256Hex(`${clusterId}/${user}`), 'hex')),
-      challenge: await newChallenge(options, `add ${callers.of(request).credential}`),
+      challenge: await newChallenge(options, `add ${proof}`),
       timeout,
       excludeCredentials,
       authenticatorSelection: { residentKey: 'required', userVerification: 'required' },
     });
     await reply.send(registration);
   });
-  app.post(loginPaths.newPasskey, known, async (request, reply) => {
-    await add(options, request);
-    await reply.code(204).send();
-  });
+  app.post(accountPaths.passkey, known, (request, reply) => add(options, request, reply));
 }
 
-async function add(options: LoginOptions, request: FastifyRequest): Promise<void> {
-  const [expectedRPID, origin, holder] = [relyingParty(request), originOf(request), ownerOf(options, request)];
+async function add(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  const [expectedRPID, origin, owner] = [relyingParty(request), originOf(request), await ownerOf(options, request)];
   const body = isObject(request.body) ? request.body : {};
   const response = body['response'] as RegistrationResponseJSON;
-  const timeOf = await challengeReader(options, `add ${options.callers.of(request).credential}`);
+  const timeOf = await challengeReader(options, `add ${owner.proof}`);
   const [{ verifyRegistrationResponse }, helpers] = await Promise.all([library(), import('@simplewebauthn/server/helpers')]);
   const verify = async () => {
     const attestation = helpers.decodeAttestationObject(helpers.isoBase64URL.toBuffer(response.response.attestationObject));
@@ -79,17 +78,15 @@ async function add(options: LoginOptions, request: FastifyRequest): Promise<void
   const passkey = { credential_id: id, public_key: Buffer.from(publicKey).toString('base64url'), origin, counter };
   const name = body['name'] ? { name: textIn(request, 'name') } : {};
   if (await options.credentials.find('passkey', idOf(id))) throw new PhotonError('already_exists', 'this passkey was added already');
-  await options.credentials.create({ type: 'passkey', id: idOf(id), ...holder, passkey, ...name });
+  await addToAccount(options, reply, owner, { type: 'passkey', id: idOf(id), passkey, ...name });
 }
 
 async function logIn(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<BrowserSession> {
   const { callers, credentials } = options;
-  const refusal = (why: string) =>
-    callers.refusal(request, 'passkey', why, 'Try again, or log in with a link and add a new passkey: photoncloud-ctl dashboard');
+  const refusal = (why: string) => callers.refusal(request, 'passkey', why, 'Try again, or ask an admin for a new invitation');
   const entry = await credentials.find('passkey', idOf(textIn(request, 'id')));
-  const passkey = entry?.record.passkey;
-  if (!entry || !passkey || !(await credentials.isValid(entry.record)))
-    throw refusal('this passkey was deleted, or has ended with the certificate or token that it came from');
+  const [passkey, current] = [entry?.record.passkey, entry && (await credentials.current(entry.record))];
+  if (!entry || !passkey || !current) throw refusal('this passkey was deleted, or its user was disabled or invited again');
   const timeOf = await challengeReader(options, 'login');
   const lastMs = parseTimestamp(passkey.used_at ?? '') ?? 0;
   let usedMs = 0;
@@ -110,7 +107,7 @@ async function logIn(options: LoginOptions, request: FastifyRequest, reply: Fast
   if (!result?.verified) throw refusal(`this passkey's answer is invalid or too old. It logs in only at ${passkey.origin}`);
   const used = { ...entry.record, passkey: { ...passkey, counter: result.authenticationInfo.newCounter, used_at: timestamp(usedMs) } };
   const spent = { key: entry.key, expect: entry.modRevision, value: encodeRecord(used) };
-  return startSession(options, reply, { ...holderOfCredential(entry.record), name: 'passkey' }, spent);
+  return startSession(options, reply, { ...holderOfCredential(current), name: 'passkey' }, spent);
 }
 
 function relyingParty(request: FastifyRequest): string {
@@ -123,14 +120,6 @@ function relyingParty(request: FastifyRequest): string {
       next: "Open the dashboard by a host name with a public certificate, or by one of `names` in the controller's [api] and trust the cluster's CA",
     },
   );
-}
-
-function ownerOf({ callers }: LoginOptions, request: FastifyRequest): Holder {
-  const holder = holderForPasskey(callers.of(request).holder);
-  if (holder) return holder;
-  throw new PhotonError('unsupported', 'you have logged in with OIDC, and a passkey would outlive your account at the provider', {
-    next: 'Add the passkey at the provider',
-  });
 }
 
 /** Creates a challenge: the time, 16 random bytes, and their signature. */

@@ -112,6 +112,8 @@ function stackOf(text: string) {
 const readers: Partial<Record<Kind, PersonRole | 'none'>> = {
   'secret-value': 'operator',
   oidc: 'operator',
+  user: 'operator',
+  'login-budget': 'none',
   credential: 'none',
   'api-request': 'none',
 };
@@ -127,6 +129,8 @@ const writers: typeof readers = {
   'audit-record': 'none',
   'audit-head': 'none',
   'stack-status': 'none',
+  user: 'none',
+  'login-budget': 'none',
   'api-request': 'none',
   credential: 'none',
 };

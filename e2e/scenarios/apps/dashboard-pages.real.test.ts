@@ -190,23 +190,8 @@ test('the value of a secret appears only after a confirmation, and the audit has
   await checkAccessible(page);
 });
 
-test('a person adds a passkey at the host name, and creates and revokes a token', async () => {
-  const devTools = await page.context().newCDPSession(page);
-  await devTools.send('WebAuthn.enable');
-  const device = {
-    protocol: 'ctap2',
-    transport: 'internal',
-    hasResidentKey: true,
-    hasUserVerification: true,
-    isUserVerified: true,
-  } as const;
-  await devTools.send('WebAuthn.addVirtualAuthenticator', { options: device });
-  await visit('/people');
-  await button('Add a passkey').click();
-  await page.getByRole('table', { name: 'passkeys' }).waitFor();
-  await button('Log out').click();
-  await button('Log in with a passkey').click();
-  await page.getByRole('link', { name: 'People', exact: true }).click();
+test('an operator creates and revokes a token', async () => {
+  await visit('/users');
   await button('Create a token').click();
   await page.getByLabel('Stacks').fill('shop');
   await checkAccessible(page);
@@ -223,7 +208,18 @@ test('a person adds a passkey at the host name, and creates and revokes a token'
 test('every page fits a phone in the dark, and a volume without a service can be deleted', async () => {
   await page.setViewportSize({ width: 375, height: 740 });
   await page.emulateMedia({ colorScheme: 'dark' });
-  for (const path of ['/deploy', '/nodes', '/nodes/node-1', '/jobs', '/jobs/report', '/secrets', '/people', '/audit', '/volumes']) {
+  for (const path of [
+    '/deploy',
+    '/nodes',
+    '/nodes/node-1',
+    '/jobs',
+    '/jobs/report',
+    '/secrets',
+    '/users',
+    '/account',
+    '/audit',
+    '/volumes',
+  ]) {
     await visit(path);
     await page.locator('main .card').first().waitFor();
     await page.locator('.loading').first().waitFor({ state: 'detached' });

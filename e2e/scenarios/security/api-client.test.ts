@@ -5,13 +5,14 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
-import { answerPath, mediaTypes, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
+import { accountPaths, answerPath, mediaTypes, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
 import { Answers } from '#cli/api/answers.ts';
 import { createCommand } from '#cli/core/command.ts';
 import { addEditCommand } from '#cli/records/edit.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { runHere } from '#cli/testing/run.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
+import { post } from '#controller/api/people/testing/logins.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
 import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -71,6 +72,29 @@ test('a login needs a confirmed CA and an accepted credential', async () => {
     write('token', 'wrong'),
   );
   await expect(0, /there is no context/, 'context', 'list');
+});
+
+test('an invited user logs in with a password, and is refused once an admin has disabled it', async () => {
+  const env = { HOME: join(scratch.dir, 'users'), PHOTONCLOUD_TIMEOUT: '5m', PHOTONCLOUD_CA_FINGERPRINT: fingerprint() };
+  const token = (await api.token([{ role: 'admin' }])).authorization.replace('Bearer ', '');
+  const run = async (line: string, options: Parameters<typeof runHere>[1]): Promise<string> => {
+    const { ended, printed } = runHere(line.split(' '), options);
+    return `${await ended} ${printed.out}${printed.err}`;
+  };
+  const asAdmin = (line: string) => run(line, { env: { ...env, PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token } });
+  assert.match(await asAdmin('user invite bert --role owner'), /^2 .*Expected viewer/);
+  const [, invitation] = /^0 https:.*#(\w+)/.exec(await asAdmin('user invite bert --role deployer:shop --role viewer')) ?? [];
+  const password = 'correct horse battery';
+  await post(api, accountPaths.password, { password }, { headers: { authorization: `Bearer ${invitation}` } });
+  assert.match(await asAdmin('user list'), /bert +deployer of shop, viewer +active +password/);
+  assert.match(await run(`login ${api.url()} --user bert`, { env }), /^2 .*this is no terminal/);
+  assert.match(await run(`login ${api.url()} --user bert`, { env, answers: ['wrong'] }), /^1 .*the password or the code is wrong/);
+  assert.match(await run(`login ${api.url()} --user bert`, { env, answers: [password] }), /^0 logged in/);
+  assert.match(await asAdmin('user set-roles bert viewer:shop operator'), /^0 bert is viewer of shop, operator/);
+  assert.match(await run('token create --personal', { env }), /^0 photoncloud_token_.*acts as bert/s);
+  assert.match(await run('token create --role viewer --name ci', { env }), /^0 .*acts as pipeline\/ci/s);
+  assert.match(await asAdmin('user disable bert'), /^0 user bert disabled.*pipeline\/ci +viewer +ci .* bert\n$/s);
+  assert.match(await run('auth whoami', { env }), /^1 .*unknown, expired or revoked/);
 });
 
 test('contexts are private files, and commands and completion use the current one until its logout', async () => {

@@ -9,7 +9,7 @@ import { type BrowserSession, loginPaths, operationPath, sessionKeyHeader } from
 import { doublingBundle } from '#controller/api/people/testing/doubling.ts';
 import { type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';
 import { eventually } from '#e2e/scenarios/support.ts';
-import type { CredentialSummary } from '#ops/access/credentials.ts';
+import type { CredentialSummary } from '#ops/access/logins.ts';
 import { secureStore } from './securing.ts';
 
 let cluster: Cluster;

@@ -12,7 +12,7 @@ const root = join(import.meta.dirname, '../../..');
 const index = 'src/ops/index.ts';
 /** Types of the protocol that no operation names. */
 const protocol = {
-  'src/api/people-protocol.ts': ['ApiError', 'ChangeNotice', 'DeviceLogin', 'DeviceSession', 'LoginMethods'],
+  'src/api/people-protocol.ts': ['Account', 'ApiError', 'ChangeNotice', 'DeviceLogin', 'DeviceSession', 'LoginMethods'],
   'src/plan/grants/request.ts': ['AccessRequest'],
 };
 

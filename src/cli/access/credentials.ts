@@ -2,7 +2,8 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
-import type { CredentialSummary } from '#ops/access/credentials.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { CredentialSummary } from '#ops/access/logins.ts';
 import { personRoles } from '#plan/access/person.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
@@ -14,7 +15,13 @@ import { printResult, printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 const groups = {
-  token: { about: 'manage API tokens for pipelines', list: 'listApiTokens', verb: 'revoke', end: 'revokeApiToken', done: 'revoked' },
+  token: {
+    about: 'manage the API tokens of pipelines and users',
+    list: 'listApiTokens',
+    verb: 'revoke',
+    end: 'revokeApiToken',
+    done: 'revoked',
+  },
   session: { about: 'manage the sessions of people', list: 'listSessions', verb: 'end', end: 'endSession', done: 'ended' },
   passkey: { about: 'manage passkeys', list: 'listPasskeys', verb: 'delete', end: 'deletePasskey', done: 'deleted' },
 } as const;
@@ -42,22 +49,34 @@ function addCreateCommand(group: Command): void {
   group
     .command('create')
     .description('create a token, and print it once')
-    .addOption(new Option('--role <role>', 'its role').choices(personRoles).makeOptionMandatory())
+    .addOption(new Option('--role <role>', 'its role (default with --personal: your roles)').choices(personRoles))
     .option('--stack <stack>', 'only for this stack; may be repeated (default: the whole cluster)', collect)
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '90d'))
-    .option('--name <text>', 'its purpose, for the list')
-    .run(async (context, { name, role, stack: stacks, ttl: ttlMs }) => {
-      const { terminal } = context;
-      printResult(context, await context.ops.createApiToken({ name, role, stacks, ttlMs }), ({ expires_at: end, id, roles, token }) => {
-        terminal.err(`token ${id} is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
+    .option('--name <name>', 'its name in the audit and in the list (default: made from its role)')
+    .option('--personal', 'act as you, and end with your user (default: a token for a pipeline, which stays)', false)
+    .run(async (context, { name, personal, role, stack: stacks, ttl: ttlMs }) => {
+      const { ops, terminal } = context;
+      const created = personal
+        ? await ops.createPersonalToken({ name, role, stacks, ttlMs })
+        : role && (await ops.createApiToken({ name, role, stacks, ttlMs }));
+      if (!created) throw new PhotonError('invalid_argument', 'a token for a pipeline needs --role', { expected: personRoles.join(', ') });
+      printResult(context, created, ({ expires_at: end, id, roles, token, user }) => {
+        terminal.err(`token ${id} acts as ${visible(user)}, and is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
         terminal.out(`${token}\n`);
       });
     });
 }
 
-function printList(context: Context, all: CredentialSummary[]): void {
-  const rowOf = (one: CredentialSummary) => [one.id, one.created_by ?? one.user, describeRoles(one.roles), one.name ?? '', one.expires_at];
-  printTable(context, all, ['ID', 'PERSON', 'ROLES', 'NAME', 'EXPIRES'], rowOf);
+/** Prints tokens, sessions or passkeys as a table. */
+export function printList(context: Context, all: CredentialSummary[]): void {
+  printTable(context, all, ['ID', 'USER', 'ROLES', 'NAME', 'EXPIRES', 'CREATED BY'], (one) => [
+    one.id,
+    one.user,
+    describeRoles(one.roles),
+    one.name ?? '',
+    one.expires_at ?? '',
+    one.created_by ?? '',
+  ]);
 }
 
 async function dashboard(context: Context, env: Environment): Promise<void> {
@@ -83,7 +102,7 @@ async function openInBrowser(url: string, env: Environment): Promise<void> {
     .unref();
 }
 
-/** Returns a login link or a hint, for `install` and `dev`, which succeed without one. `mayPrint`: false if a log would keep it. */
+/** Returns a login link or a hint, for `dev`, which succeeds without one. `mayPrint`: false if a log would keep it. */
 export async function linkToPrint(mayPrint: boolean, create: () => Promise<{ url: string }>): Promise<string> {
   const link = mayPrint ? await create().catch(() => undefined) : undefined;
   return link?.url ?? 'to get a link, run photoncloud-ctl dashboard';

@@ -1,6 +1,10 @@
-// Tokens, sessions and passkeys for an operator that is connected to the store itself, and writes their records there.
+// Users, tokens, sessions and passkeys for an operator that is connected to the store itself, and writes their records there.
+import { existsSync } from 'node:fs';
 import { controllerApis, listedCertificate, type PersonOptions } from '#api/person.ts';
 import { timestamp } from '#model/core/time.ts';
+import { installPaths } from '#model/install/installation.ts';
+import type { CredentialsContext } from '#ops/access/logins.ts';
+import * as users from '#ops/access/users.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { fingerprintSha256, readCertificate, readCertificates } from '#pki/x509/certificate.ts';
 import { type Holder, holderOfCertificate } from '#plan/access/credentials.ts';
@@ -8,16 +12,19 @@ import { Credentials } from '#store/access/credentials.ts';
 import type { Operations } from '#cli/core/operations.ts';
 import * as operations from '#ops/access/credentials.ts';
 
-type Operation = (context: operations.CredentialsContext, input: never) => Promise<unknown>;
+type Operation = (context: CredentialsContext, input: never) => Promise<unknown>;
 
-/** Returns the operations on credentials. `hasPassword`: the store knows the user by a password. */
+/** Returns the operations on users and credentials. `hasPassword`: the store knows the user by a password. */
 export function credentialOperations(context: OpContext, personOf: () => PersonOptions, hasPassword: boolean): Partial<Operations> {
-  const run = (operation: Operation) => async (input: unknown) => {
-    const holder = await holderOf(personOf(), hasPassword);
+  const run = (name: string, operation: Operation) => async (input: unknown) => {
+    const own = await holderOf(personOf(), hasPassword);
+    // Root on a controller's machine has the CA's keys, and so could issue an admin's certificate.
+    const isAdmin = name in users && process.getuid?.() === 0 && existsSync(installPaths.ca);
+    const holder: Holder = isAdmin ? { ...own, roles: [{ role: 'admin' }] } : own;
     const logins = { credentials: new Credentials(context), holder, urls: () => controllerApis(context) };
     return operation({ ...context, logins }, input as never);
   };
-  return Object.fromEntries(Object.entries(operations).map(([name, operation]) => [name, run(operation)]));
+  return Object.fromEntries(Object.entries({ ...operations, ...users }).map(([name, operation]) => [name, run(name, operation)]));
 }
 
 /** Returns the user and role. An unlisted certificate gets the least role that can write these records; an open store allows all. */

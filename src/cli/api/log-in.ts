@@ -2,7 +2,7 @@
 // Guarantees: sends no credential before the controller's CA is trusted. Saves only a login that the controller has accepted.
 import { resolve } from 'node:path';
 import { presentedRoot } from '#api/find-root.ts';
-import { loginPaths } from '#api/people-protocol.ts';
+import { loginPaths, type PasswordLogin } from '#api/people-protocol.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { parseSecret } from '#plan/access/credentials.ts';
 import { confirm } from '#cli/output/host-access.ts';
@@ -13,7 +13,7 @@ import { Connection, readText } from './connection.ts';
 import { logInByDevice } from './device-login.ts';
 import { askForCa, completeLogin, parseApiUrls, parseToken, withNamedCa } from './open.ts';
 
-export type LoginFlags = GlobalFlags & { tokenFile?: string; caFingerprint?: string };
+export type LoginFlags = GlobalFlags & { user?: string; tokenFile?: string; caFingerprint?: string };
 
 export async function logIn(address: string, flags: LoginFlags, host: LoginHost): Promise<number> {
   const { env, signal, terminal } = host;
@@ -61,9 +61,27 @@ async function confirmedCa(url: string, timeoutMs: number, { terminal }: LoginHo
   });
 }
 
+/** Asks for a user's password and code, and returns a session. */
+async function logInByPassword(server: Login, name: string, flags: LoginFlags, { env, signal, terminal }: LoginHost): Promise<Credential> {
+  if (!terminal.ask)
+    throw new PhotonError('invalid_argument', '--user asks for a password, and this is no terminal', {
+      next: "Create a personal token on the dashboard's page Account, and give it with --token-file or PHOTONCLOUD_TOKEN",
+    });
+  const password = await terminal.ask('password: ', true);
+  const body: PasswordLogin = { name, password, code: await terminal.ask('code of your authenticator app, if you have set one up: ') };
+  const anonymous = new Connection(server, timeoutOf(flags, env));
+  try {
+    const request = { path: loginPaths.passwordToken, body, signal };
+    return parseToken((await anonymous.withServer(signal, (one) => anonymous.json<{ token: string }>(one, request))).token);
+  } finally {
+    anonymous.close();
+  }
+}
+
 async function credentialOf(server: Login, flags: LoginFlags, host: LoginHost): Promise<Credential> {
   const { env, stdin, terminal } = host;
-  const { tokenFile } = flags;
+  const { tokenFile, user } = flags;
+  if (user !== undefined) return logInByPassword(server, user, flags, host);
   if (tokenFile !== undefined) return parseToken(tokenFile === '-' ? Buffer.from(await stdin()).toString() : readText(tokenFile));
   if (env['PHOTONCLOUD_TOKEN'] && flags.certFile === undefined) return parseToken(env['PHOTONCLOUD_TOKEN']);
   // The certificate of the default configuration may be that of another cluster.
@@ -72,9 +90,13 @@ async function credentialOf(server: Login, flags: LoginFlags, host: LoginHost): 
     if (cert !== undefined && key !== undefined) return { cert_file: resolve(cert), key_file: resolve(key) };
   }
   const anonymous = new Connection(server, timeoutOf(flags, env));
-  const typed = (await logInByDevice(anonymous, host).finally(() => anonymous.close())) ?? (await terminal.ask?.('token: ', true));
-  if (typed !== undefined) return parseToken(typed);
+  const session = await logInByDevice(anonymous, host).finally(() => anonymous.close());
+  if (session !== undefined) return parseToken(session);
+  if (terminal.ask) {
+    terminal.err('To log in with a password instead, add --user NAME.\n');
+    return parseToken(await terminal.ask('token: ', true));
+  }
   throw new PhotonError('invalid_argument', 'the credential is missing', {
-    next: 'Give a token with --token-file or PHOTONCLOUD_TOKEN, or a certificate with --cert-file and --key-file',
+    next: 'Give your name with --user, a token with --token-file or PHOTONCLOUD_TOKEN, or a certificate with --cert-file and --key-file',
   });
 }

@@ -418,6 +418,8 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   volume: { SERVICE: 'service', SLOT: 'slot', NODE: 'node_id', VOLUMES: 'sources', AGE: since('created_at') },
   controller: { CONTROLLER: 'controller_id', NAME: 'name', API: 'api', CA: { wide: 'ca_ids' }, VERSION: 'version' },
   'client-certificate': { CERTIFICATE: 'fingerprint_sha256', USER: 'user', ROLE: 'role', EXPIRES: expiry },
+  user: { NAME: 'name', AGE: since('created_at') },
+  'login-budget': { BUDGET: 'budget', FULL: 'full_at' },
   credential: { TYPE: 'type', ID: 'id', USER: 'user', EXPIRES: 'expires_at' },
   oidc: { ISSUER: 'issuer', CLIENT: 'client_id', GROUPS: (r) => [...new Set(r.roles.map(({ group }) => group))].join(',') },
   'join-token': {

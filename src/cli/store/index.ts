@@ -48,7 +48,7 @@ function parseDirectRole(text: string): DirectRole {
   if (role) return role;
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a role with direct access to the store`, {
     expected: directRoles.join(' or '),
-    next: 'A viewer or a deployer logs in to the API, with OIDC or with a token: photoncloud-ctl token create --role ROLE --name NAME',
+    next: 'A viewer or a deployer logs in to the API, with OIDC or as a user: photoncloud-ctl user invite NAME --role ROLE',
   });
 }
 

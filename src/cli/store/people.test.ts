@@ -74,7 +74,7 @@ test('a viewer or a deployer gets no credentials for the store, and learns how t
   for (const role of ['viewer', 'deployer']) {
     const { code, err } = await ctl(undefined, 'store', 'credentials', ...ca(), '--name', role, '--role', role, '--out', join(dir, role));
     assert.deepEqual([code, existsSync(join(dir, role))], [2, false]);
-    assert.match(err, /is not a role with direct access to the store.*token create/s);
+    assert.match(err, /is not a role with direct access to the store.*user invite/s);
   }
   assert.doesNotMatch(await done(undefined, 'store', 'credentials', '--list', ...ca()), /viewer|deployer/);
 });

@@ -7,10 +7,12 @@ interface RunOptions {
   env: Readonly<Record<string, string | undefined>>;
   input?: string;
   limitMs?: number;
+  /** What the user types at the prompts; absent: there is no terminal. */
+  answers?: string[];
 }
 
 /** Starts a command. `ended` resolves to the exit code. The caller can read `printed` while the command runs. */
-export function runHere(args: readonly string[], { env, input = '', limitMs = patienceMs }: RunOptions) {
+export function runHere(args: readonly string[], { answers, env, input = '', limitMs = patienceMs }: RunOptions) {
   const printed = { out: '', err: '' };
   const into = (name: keyof typeof printed): Writable =>
     new Writable({
@@ -26,6 +28,7 @@ export function runHere(args: readonly string[], { env, input = '', limitMs = pa
     terminal: {
       out: (text) => void (printed.out += text),
       err: (text) => void (printed.err += text),
+      ...(answers && { ask: () => Promise.resolve(answers.shift() ?? '') }),
       interactive: false,
       colour: false,
       columns: 80,

@@ -2,7 +2,15 @@
 import { useQuery } from '@tanstack/react-query';
 import { type BrowserSession, type LoginMethods, loginPaths } from '#api/people-protocol.ts';
 import { call, post, send, sessionKey, statusOf } from './client.ts';
-import type { OperationName } from './types.ts';
+import { queries } from './queries.ts';
+import type { OperationName, ResultOf } from './types.ts';
+
+export type Roles = ResultOf<'whoAmI'>['roles'];
+
+/** `deployer of shop, viewer` */
+export function describeRoles(roles: Readonly<Roles>): string {
+  return roles.map(({ role, stack }) => (stack ? `${role} of ${stack}` : role)).join(', ');
+}
 
 /** Fails with the status 401 without a session. */
 export function usePerson() {
@@ -20,9 +28,9 @@ export function useLoginMethods() {
 /** False until the answer has arrived. Without `stack`: for the cluster, or for any stack of the person. */
 export function useMay(operation: OperationName, stack?: string): boolean {
   const input = { operation, ...(stack !== undefined && { stack }) };
-  // The roles of a session do not change.
+  // The answer changes only with the roles.
   const { data } = useQuery({
-    queryKey: ['canI', input],
+    queryKey: ['canI', input, queries.getQueryData(['whoAmI'])],
     queryFn: () => call('canI', input),
     staleTime: 'static',
     refetchInterval: false,

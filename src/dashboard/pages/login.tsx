@@ -1,16 +1,63 @@
-// Logs in by a link, a passkey or the cluster's OIDC provider. Also shown at any other address once the session has ended.
+// Logs in by a password, a passkey, a link or the cluster's OIDC provider. Also shown at any other address once the session has ended.
 import { startAuthentication } from '@simplewebauthn/browser';
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
 import { loginPaths, type OidcLogin } from '#api/people-protocol.ts';
 import { call, post, statusOf } from '#dashboard/api/client.ts';
 import { logIn, useLoginMethods } from '#dashboard/api/person.ts';
+import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loading } from '#dashboard/ui/layout.tsx';
 import { Logo } from '#dashboard/ui/logo.tsx';
-import { Command } from '#dashboard/ui/text.tsx';
 
 async function logInByPasskey(): Promise<void> {
   await logIn(loginPaths.passkey, await startAuthentication({ optionsJSON: await post(loginPaths.passkeyOptions) }));
+}
+
+interface UserLoginProps {
+  /** Of a user that logs in again. */
+  name?: string;
+  onDone: () => void;
+}
+
+/** The ways in which a user logs in. */
+export function UserLogin({ name, onDone }: UserLoginProps) {
+  const { data: methods } = useLoginMethods();
+  const { values, bind } = useFields({ name: name ?? '', password: '', code: '' });
+  const { mutate, error, isPending } = useMutation({ gcTime: 0, mutationFn: (steps: () => Promise<void>) => steps(), onSuccess: onDone });
+  return (
+    <form
+      className="column"
+      onSubmit={(event) => {
+        event.preventDefault();
+        mutate(() => logIn(loginPaths.password, values));
+      }}
+    >
+      {methods?.passkey && (
+        <button type="button" disabled={isPending} onClick={() => mutate(logInByPasskey)}>
+          Log in with a passkey
+        </button>
+      )}
+      <TextField label="Name" autoComplete="username" required readOnly={name !== undefined} {...bind('name')} />
+      <SecretField label="Password" autoComplete="current-password" required {...bind('password')} />
+      <TextField
+        label="Code"
+        hint="Only if you have set up an authenticator app"
+        autoComplete="one-time-code"
+        inputMode="numeric"
+        {...bind('code')}
+      />
+      {error && <Failure error={error} />}
+      <button type="submit" className="primary" disabled={isPending}>
+        Log in
+      </button>
+    </form>
+  );
+}
+
+/** Nothing of a previous session stays in the page's memory. */
+function enter(): void {
+  if (location.pathname === '/login') location.replace('/');
+  else location.reload();
 }
 
 /** Not in the storage of the tab: a provider may continue in another one, by a link in an email. */
@@ -61,8 +108,7 @@ export function Login() {
   const { data: methods } = useLoginMethods();
   const { mutate, error, isPending, isSuccess } = useMutation({
     mutationFn: (steps: () => Promise<void>) => steps(),
-    // Nothing of a previous session stays in the page's memory.
-    onSuccess: () => (location.pathname === '/login' ? location.replace('/') : location.reload()),
+    onSuccess: enter,
   });
   const { token, isChecking } = useLink(mutate);
   useProviderReturn(mutate);
@@ -93,13 +139,10 @@ export function Login() {
               Log in with single sign-on
             </button>
           )}
-          {methods?.passkey && (
-            <button type="button" onClick={() => mutate(logInByPasskey)}>
-              Log in with a passkey
-            </button>
-          )}
-          <p className="muted">{methods?.oidc || methods?.passkey ? 'Or get' : 'Get'} a login link in a terminal:</p>
-          <Command text="photoncloud-ctl dashboard" />
+          <UserLogin onDone={enter} />
+          <p className="muted">
+            No login? Ask an admin for an invitation. An operator also gets a link with <code>photoncloud-ctl dashboard</code>.
+          </p>
         </div>
       )}
     </main>

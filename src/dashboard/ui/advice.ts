@@ -53,7 +53,7 @@ const rows: readonly Row[] = [
   ['node (?:uncordon|drain|reboot) *', 'open the node $1', '/nodes/$1'],
   ['(?:node (?:list|add|approve|reject|token|reboot(?! --cancel))|get nodes|peer (?:list|delete)|rebalance(?! --cancel))', 'open the nodes', '/nodes'],
   ['audit', 'open the audit log', '/audit'],
-  ['(?:user|token)', 'open the users', '/users'],
+  ['(?:user|token|session|passkey)', 'open the users', '/users'],
   ['auth whoami', 'open your account', '/account'],
   ['edit (cluster)', 'edit the record of the cluster', here],
   ['edit * *(?: --force)?', 'edit the $1 $2', here],

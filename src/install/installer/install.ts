@@ -16,6 +16,7 @@ import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
+import { firstAdminName } from '#plan/access/users.ts';
 import type { Finding, Trouble } from '#plan/core/finding.ts';
 import { isKeyFile } from '#plan/install/files.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
@@ -32,6 +33,7 @@ import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } f
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from '#install/machine/access.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { InstallHost } from '#install/context.ts';
+import { firstLogin } from './first-admin.ts';
 import { tryTool, readMachine } from '#install/machine/facts.ts';
 import { changeMachine, printTroubles, requireRelease, requireRoot, requireSystemd, createUsers } from '#install/machine/machine.ts';
 import { agentPaths, knownSettings, type KnownSettings } from '#install/machine/readiness.ts';
@@ -408,7 +410,7 @@ async function hasFirewallRules(): Promise<boolean> {
 }
 
 /** Waits until the node is active, and until `doctor` passes. */
-async function finish({ backup, clusterId, host, mesh }: Installation): Promise<number> {
+async function finish({ backup, clusterId, host, mesh, user }: Installation): Promise<number> {
   const { signal, terminal } = host;
   terminal.err('checking the installation\n');
   if (existsSync(installPaths.config) && (await isFrozen(host))) {
@@ -442,12 +444,11 @@ To practise while they run, use --drill instead, and do not reconnect.
     terminal.out(`\nThis node of ${clusterId} is ready.\n`);
     return exitCodes.done;
   }
-  // Tools that install machines keep the output.
-  const link = terminal.interactive ? await runAsAdmin<{ url: string }>(host, ['dashboard']).catch(() => undefined) : undefined;
+  const login = existsSync(installPaths.config) ? `Dashboard: ${await firstLogin(host, firstAdminName(user?.name))}\n` : '';
   const next = ` Next:
   photoncloud-ctl stack deploy NAME --wait   run the compose file of this directory
   photoncloud-ctl backup target add --help   add an S3 bucket or SFTP server; backups of your data need one
   photoncloud-ctl node add root@HOST         add a machine${mesh ? '\n  photoncloud-ctl peer add laptop            let your device reach the dashboard and the routes' : ''}`;
-  terminal.out(`\nThe cluster ${clusterId} is ready.${next}\nDashboard: ${link?.url ?? 'to get a link, run photoncloud-ctl dashboard'}\n`);
+  terminal.out(`\nThe cluster ${clusterId} is ready.${next}\n${login}`);
   return exitCodes.done;
 }

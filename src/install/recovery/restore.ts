@@ -189,7 +189,7 @@ async function fillStore(context: InstallContext, { head, source, store }: Found
     const logins = await new Credentials(admin).endRestored(admin.operator);
     if (logins.length > 0)
       admin.terminal.err(
-        'The tokens and passkeys of the backup are valid, also those that were revoked since. Check: photoncloud-ctl token list, and: photoncloud-ctl passkey list\n',
+        'The users, passwords, tokens and passkeys of the backup are valid, even those that were revoked since. Check: photoncloud-ctl user list, photoncloud-ctl token list, and: photoncloud-ctl passkey list\n',
       );
   });
   await diskFiles.remove(file);

@@ -555,6 +555,7 @@ export interface Records {
   JobRun?: JobRun;
   JoinToken?: JoinToken;
   Liveness?: Liveness;
+  LoginBudget?: LoginBudget;
   MasterKeys?: MasterKeys;
   Move?: Move;
   MTLSPolicy?: MTLSPolicy;
@@ -581,6 +582,7 @@ export interface Records {
   StoreHistory?: StoreHistory;
   Takeover?: Takeover;
   TlsReport?: TlsReport;
+  User?: User;
   VolumeOrder?: VolumeOrder;
   Volume?: Volume;
   WaitingMachine?: WaitingMachine;
@@ -3013,7 +3015,7 @@ export interface ReasonDetails {
   [k: string]: string | number | string[];
 }
 /**
- * An API token, a session, a login link or a passkey: key `credentials/{type}/{id}`. Contains only a hash of its secret, or a public key.
+ * An API token, a session, a login link, an invitation, a passkey or a password: key `credentials/{type}/{id}`. Contains only a hash of its secret, or a public key.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Credential".
@@ -3022,17 +3024,17 @@ export interface Credential {
   /**
    * What it is.
    */
-  type: 'token' | 'session' | 'link' | 'passkey';
+  type: 'token' | 'session' | 'link' | 'passkey' | 'invitation' | 'password';
   /**
-   * Its id; not secret.
+   * Its id; not secret. For an invitation and a password, the `login_id` of the user.
    */
   id: string;
   /**
-   * The person or pipeline, as in the audit.
+   * The user or pipeline, as in the audit.
    */
   user: string;
   /**
-   * What it may do.
+   * What it may do. With a source `user`, that user's record decides, and only a personal token is also limited to these roles.
    *
    * @maxItems 256
    *
@@ -3053,7 +3055,7 @@ export interface Credential {
    *
    * @maxItems 8
    *
-   * Items: `TYPE/ID`. `unlisted` is a certificate for the store that has no record.
+   * Items: `TYPE/ID`. `unlisted` is a certificate for the store that has no record. The id of `user` is its `login_id`.
    */
   sources: string[];
   /**
@@ -3065,7 +3067,7 @@ export interface Credential {
    */
   groups?: string[];
   /**
-   * The purpose of a token, the device of a passkey, or how a session logged in.
+   * The name of a token, the device of a passkey, or how a session logged in.
    */
   name?: string;
   /**
@@ -3098,17 +3100,50 @@ export interface Credential {
     used_at?: string;
   };
   /**
+   * What checks a password, together with a key that only controllers have.
+   */
+  password?: {
+    /**
+     * In base64.
+     */
+    salt: string;
+    /**
+     * The hash, in base64.
+     */
+    argon2id: string;
+    /**
+     * The encrypted seed for TOTP. With it, a login needs a code.
+     */
+    totp?: string;
+    /**
+     * Time step of the last accepted code. Only later ones are accepted.
+     */
+    totp_step?: number;
+    /**
+     * The addresses of the last logins. Attempts from elsewhere do not count against them.
+     *
+     * @maxItems 8
+     *
+     * Items: A keyed hash of the address.
+     */
+    known_sources?: string[];
+  };
+  /**
    * When it was created.
    */
   created_at: string;
   /**
-   * The person that created a token.
+   * The user or pipeline that created a token or an invitation.
    */
   created_by?: string;
   /**
-   * It is refused from then on.
+   * For a token that a pipeline created: the user at the start of that chain.
    */
-  expires_at: string;
+  first_creator?: string;
+  /**
+   * It is refused from then on. A passkey and a password do not expire.
+   */
+  expires_at?: string;
   /**
    * When the certificate or token expires that it came from.
    */
@@ -4015,6 +4050,22 @@ export interface Liveness {
    * Version of the agent.
    */
   version: string;
+}
+/**
+ * Counts logins with a password for all controllers: key `login-budgets/{budget}`. Names and addresses share a fixed number of these records.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "LoginBudget".
+ */
+export interface LoginBudget {
+  /**
+   * What it counts, and a part of a keyed hash of the name or the address.
+   */
+  budget: string;
+  /**
+   * From then on, earlier attempts no longer count.
+   */
+  full_at: string;
 }
 /**
  * Ids and states of the keys that encrypt secrets: key `master-keys`. Never a key itself.
@@ -7596,6 +7647,51 @@ export interface TlsReport {
      */
     addresses?: Ip[];
   }[];
+}
+/**
+ * A user of the dashboard and the API: key `users/{name}`. `photoncloud-ctl user` writes it. Contains no credential.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "User".
+ */
+export interface User {
+  /**
+   * The name for the login, and in the audit.
+   */
+  name: string;
+  /**
+   * What the user may do.
+   *
+   * @maxItems 256
+   *
+   * Items: One role.
+   */
+  roles: {
+    /**
+     * The role.
+     */
+    role: 'viewer' | 'deployer' | 'operator' | 'admin';
+    /**
+     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     */
+    stack?: string;
+  }[];
+  /**
+   * The user can't log in.
+   */
+  disabled?: boolean;
+  /**
+   * Each invitation chooses a new one, which ends all credentials of the previous one.
+   */
+  login_id: string;
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  created_at: string;
+  /**
+   * The admin of that invitation.
+   */
+  created_by: string;
 }
 /**
  * Work on volumes or images that the controller gives to an agent: key `orders/{node_id}/{order_id}`. Only the controller writes it, and no other node reads it. An agent that restarts continues the step.

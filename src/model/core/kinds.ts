@@ -48,7 +48,9 @@ export interface RecordByKind {
   archive: t.Archive;
   'backup-target': t.BackupTarget;
   'backup-request': t.BackupRequest;
+  user: t.User;
   credential: t.Credential;
+  'login-budget': t.LoginBudget;
   oidc: t.OidcSettings;
   'join-token': t.JoinToken;
   'waiting-machine': t.WaitingMachine;
@@ -144,6 +146,8 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   archive: { title: 'Archive', path: 'backups/archives/{service}/{slot}', aliases: ['archives'] },
   'backup-target': { title: 'BackupTarget', path: 'backups/targets/{name}' },
   'backup-request': { title: 'BackupRequest', path: 'backups/requests/{service}/{request_id}' },
+  user: { title: 'User', root: 'secrets', path: 'users/{name}', aliases: ['users'] },
+  'login-budget': { title: 'LoginBudget', root: 'secrets', path: 'login-budgets/{budget}' },
   credential: { title: 'Credential', root: 'secrets', path: 'credentials/{type}/{id}' },
   oidc: { title: 'OidcSettings', root: 'secrets', path: 'oidc', operator: true },
   'join-token': { title: 'JoinToken', root: 'deployer', path: 'tokens/{token_id}', aliases: ['token', 'tokens'] },

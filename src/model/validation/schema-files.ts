@@ -28,6 +28,7 @@ export { default as job_output } from '#schemas/job-output.json' with { type: 'j
 export { default as job_run } from '#schemas/job-run.json' with { type: 'json' };
 export { default as join_token } from '#schemas/join-token.json' with { type: 'json' };
 export { default as liveness } from '#schemas/liveness.json' with { type: 'json' };
+export { default as login_budget } from '#schemas/login-budget.json' with { type: 'json' };
 export { default as master_keys } from '#schemas/master-keys.json' with { type: 'json' };
 export { default as move } from '#schemas/move.json' with { type: 'json' };
 export { default as mtls_policy } from '#schemas/mtls-policy.json' with { type: 'json' };
@@ -54,6 +55,7 @@ export { default as stack } from '#schemas/stack.json' with { type: 'json' };
 export { default as store_history } from '#schemas/store-history.json' with { type: 'json' };
 export { default as takeover } from '#schemas/takeover.json' with { type: 'json' };
 export { default as tls_report } from '#schemas/tls-report.json' with { type: 'json' };
+export { default as user } from '#schemas/user.json' with { type: 'json' };
 export { default as volume } from '#schemas/volume.json' with { type: 'json' };
 export { default as volume_order } from '#schemas/volume-order.json' with { type: 'json' };
 export { default as waiting_machine } from '#schemas/waiting-machine.json' with { type: 'json' };

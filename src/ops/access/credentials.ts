@@ -3,33 +3,29 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
 import type { PersonRole, RoleBinding } from '#plan/access/person.ts';
-import { credentialRules, type CredentialType, describeRoles, type Holder, manages, tokenRefusal } from '#plan/access/credentials.ts';
-import type { Credentials } from '#store/access/credentials.ts';
-import type { OpContext } from '#ops/core/context.ts';
-import { readRecord } from '#ops/store/read.ts';
-import { checkStackName } from '#model/stacks/rules.ts';
-import { listHostCertificates } from '#ops/ingress/tls.ts';
-
-/** The context of operations on credentials. */
-export interface CredentialsContext extends OpContext {
-  /** A person's store has no access to these records, so they come with the person. `urls`: of the API, first the one in use. */
-  logins: { credentials: Credentials; holder: Holder; urls: () => Promise<string[]> };
-}
-
-/** A token, a session or a passkey, without its secret. */
-export interface CredentialSummary {
-  id: string;
-  /** The actor in the audit. */
-  user: string;
-  roles: RoleBinding[];
-  /** The purpose of a token, the device of a passkey, or how a session logged in. */
-  name?: string;
-  created_at: string;
-  created_by?: string;
-  expires_at: string;
-  /** The caller has logged in with it. */
-  is_current: boolean;
-}
+import {
+  credentialRules,
+  type CredentialType,
+  describeRoles,
+  type Holder,
+  includesRoles,
+  isExpired,
+  manages,
+  sourceIdOf,
+  tokenRefusal,
+} from '#plan/access/credentials.ts';
+import { freeTokenName } from '#plan/access/users.ts';
+import type { NewCredential } from '#store/access/credentials.ts';
+import {
+  checkedRoles,
+  checkName,
+  type CredentialsContext,
+  type CredentialSummary,
+  dashboardUrls,
+  hasFreshLogin,
+  staleLogin,
+  summaryOf,
+} from './logins.ts';
 
 export interface ApiTokenOptions {
   role: PersonRole;
@@ -37,30 +33,77 @@ export interface ApiTokenOptions {
   stacks?: string[] | undefined;
   /** How long the token is valid; at most a year. */
   ttlMs: number;
-  /** Its purpose, for people. */
+  /** Its name in the audit and in lists; by default made from its role. */
   name?: string | undefined;
 }
 
+export interface PersonalTokenOptions extends Omit<ApiTokenOptions, 'role'> {
+  /** Absent: the roles that the user has now. */
+  role?: PersonRole | undefined;
+}
+
+type NewToken = CredentialSummary & { token: string };
+
 /**
- * Creates an API token. Only this result has the secret. The token outlives its creator's login, so it needs an operator. Throws
- * `invalid_argument`, `api_denied`.
+ * Creates the token of a pipeline, which acts as `pipeline/NAME`. Only this result has the secret. The token outlives its creator's login,
+ * so it needs an operator. Throws `invalid_argument`, `api_denied`, `already_exists`.
  * @role operator, changes, secret
  */
-export async function createApiToken(
-  context: CredentialsContext,
-  options: ApiTokenOptions,
-): Promise<CredentialSummary & { token: string }> {
-  const { name, role, stacks = [], ttlMs } = options;
-  if (!(ttlMs >= 1000 && ttlMs <= credentialRules.token.lifetimeMs))
-    throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, { where: '--ttl', expected: 'from 1s to 365d' });
-  for (const stack of stacks) checkStackName(stack);
-  const roles = stacks.length === 0 ? [{ role }] : [...new Set(stacks)].map((stack) => ({ role, stack }));
+export async function createApiToken(context: CredentialsContext, options: ApiTokenOptions): Promise<NewToken> {
   const { credentials, holder } = context.logins;
+  const roles = rolesIn(options.role, options.stacks);
   const refusal = tokenRefusal(holder, roles);
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
-  const id = context.random.hex(8);
-  const fields = { id, user: `api-token/${id}`, roles, sources: [], created_by: holder.user, ...(name !== undefined && { name }) };
-  const { record, secret } = await credentials.create({ type: 'token', ...fields, lifetimeMs: ttlMs });
+  const parentId = sourceIdOf(holder, 'token');
+  const parent = parentId === undefined ? undefined : (await credentials.find('token', parentId))?.record;
+  const first = parent?.first_creator ?? parent?.created_by;
+  return createToken(context, options, (name) => `pipeline/${name}`, { roles, sources: [], ...(first && { first_creator: first }) });
+}
+
+/**
+ * Creates a token that acts as the calling user. It never exceeds that user's present roles, and ends with the user's login. Only this
+ * result has the secret. Throws as `createApiToken`, and `unsupported` if the caller is no user.
+ * @role viewer for stacks, changes, secret
+ */
+export async function createPersonalToken(context: CredentialsContext, options: PersonalTokenOptions): Promise<NewToken> {
+  const { holder } = context.logins;
+  const login = sourceIdOf(holder, 'user');
+  if (login === undefined)
+    throw new PhotonError('unsupported', `only an invited user has personal tokens, and you are ${holder.user}`, {
+      next: 'Log in as a user, or create a token for a pipeline',
+    });
+  // The new one would outlive the revocation of a stolen one.
+  if (sourceIdOf(holder, 'token') !== undefined)
+    throw new PhotonError('api_denied', 'a token may not create a personal token', { next: 'Log in with your password or passkey' });
+  if (options.role === undefined && options.stacks?.length)
+    throw new PhotonError('invalid_argument', 'a token for a stack needs a role', { where: '--role' });
+  const roles = options.role === undefined ? holder.roles : rolesIn(options.role, options.stacks);
+  if (!includesRoles(holder.roles, roles))
+    throw new PhotonError('api_denied', `this token would be ${describeRoles(roles)}, and you are ${describeRoles(holder.roles)}`);
+  return createToken(context, options, () => holder.user, { roles, sources: [`user/${login}`] });
+}
+
+function rolesIn(role: PersonRole, stacks: readonly string[] = []): RoleBinding[] {
+  return checkedRoles(stacks.length === 0 ? [{ role }] : stacks.map((stack) => ({ role, stack })));
+}
+
+/** `actorOf`: returns the name in the audit for the name of a token. No two tokens of one actor have the same name. */
+async function createToken(
+  { logins: { credentials, holder }, clock }: CredentialsContext,
+  { name: asked, ttlMs }: PersonalTokenOptions,
+  actorOf: (name: string) => string,
+  fields: Pick<NewCredential, 'roles' | 'sources' | 'first_creator'>,
+): Promise<NewToken> {
+  if (!(ttlMs >= 1000 && ttlMs <= credentialRules.token.lifetimeMs))
+    throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, { where: '--ttl', expected: 'from 1s to 365d' });
+  const all = (await credentials.list('token')).map(({ record }) => record);
+  const taken = new Set(all.filter((one) => one.user === actorOf(one.name ?? '') && !isExpired(one, clock.now())).map((one) => one.name));
+  const name = asked ?? freeTokenName(fields.roles, taken);
+  checkName(name, 'token');
+  if (taken.has(name))
+    throw new PhotonError('already_exists', `there is a token ${name} already`, { next: 'Choose another name, or revoke that token' });
+  const names = { user: actorOf(name), name, created_by: holder.user };
+  const { record, secret } = await credentials.create({ type: 'token', ...fields, ...names, lifetimeMs: ttlMs });
   return { ...summaryOf(record, holder), token: secret };
 }
 
@@ -70,7 +113,7 @@ export function listApiTokens(context: CredentialsContext): Promise<CredentialSu
 }
 
 /**
- * Revokes an API token. Also ends its open requests, and the sessions and passkeys that came from it. Throws `not_found` and `api_denied`.
+ * Revokes an API token. Also ends its open requests, and the sessions that came from it. Throws `not_found` and `api_denied`.
  * @role viewer for stacks, changes
  */
 export function revokeApiToken(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
@@ -95,7 +138,11 @@ export function listPasskeys(context: CredentialsContext): Promise<CredentialSum
   return list(context, 'passkey');
 }
 
-/** Deletes a passkey. Also ends the sessions that came from it. Throws `not_found` and `api_denied`. @role viewer for stacks, changes */
+/**
+ * Deletes a passkey. Also ends the sessions that came from it. A user's own needs a login in the last 10 minutes. Throws `not_found` and
+ * `api_denied`.
+ * @role viewer for stacks, changes
+ */
 export function deletePasskey(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
   return end(context, 'passkey', id);
 }
@@ -106,20 +153,11 @@ export function deletePasskey(context: CredentialsContext, { id }: { id: string 
  * @role viewer for stacks, changes, secret
  */
 export async function createLoginLink(context: CredentialsContext): Promise<{ url: string; controllers: string[]; expires_at: string }> {
-  const { credentials, holder, urls } = context.logins;
-  const [url, ...controllers] = new Set([(await publicUrlOf(context)) ?? [], await urls()].flat());
-  if (url === undefined)
-    throw new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
+  const { credentials, holder } = context.logins;
+  const [url, ...controllers] = await dashboardUrls(context);
   const { record, secret } = await credentials.create({ type: 'link', ...holder });
   // A browser sends the fragment to no server, and in no Referer.
-  return { url: `${url}/login#${secret}`, controllers, expires_at: record.expires_at };
-}
-
-/** Returns the dashboard's host name, once a node has its certificate. */
-async function publicUrlOf(context: OpContext): Promise<string | undefined> {
-  const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
-  if (host === undefined) return undefined;
-  return (await listHostCertificates(context)).some((one) => one.host === host && one.state === 'valid') ? `https://${host}` : undefined;
+  return { url: `${url}/login#${secret}`, controllers, expires_at: record.expires_at ?? '' };
 }
 
 function isVisible({ user }: Credential, holder: Holder): boolean {
@@ -130,24 +168,24 @@ function isVisible({ user }: Credential, holder: Holder): boolean {
 async function list(context: CredentialsContext, type: CredentialType): Promise<CredentialSummary[]> {
   const { credentials, holder } = context.logins;
   const valid: CredentialSummary[] = [];
-  for (const { record } of await credentials.list(type))
-    if (isVisible(record, holder) && (await credentials.isValid(record))) valid.push(summaryOf(record, holder));
+  for (const { record } of await credentials.list(type)) {
+    const current = isVisible(record, holder) && (await credentials.current(record));
+    if (current) valid.push(summaryOf(current, holder));
+  }
   return valid.sort((a, b) => b.created_at.localeCompare(a.created_at));
 }
 
 async function end(context: CredentialsContext, type: CredentialType, id: string): Promise<CredentialSummary> {
   const { credentials, holder } = context.logins;
-  const record = /^[0-9a-f]{16}$/.test(id) ? (await credentials.find(type, id))?.record : undefined;
+  const stored = /^[0-9a-f]{16}$/.test(id) ? (await credentials.find(type, id))?.record : undefined;
+  const record = stored && ((await credentials.current(stored)) ?? stored);
   // The message has no id: it may be the whole secret.
   if (!record || !isVisible(record, holder))
     throw new PhotonError('not_found', `there is no ${type} with this id`, { next: `See: photoncloud-ctl ${type} list` });
   if (record.user !== holder.user && !manages(holder, record.roles))
     throw new PhotonError('api_denied', `this ${type} is ${describeRoles(record.roles)}, and you are ${describeRoles(holder.roles)}`);
+  if (type === 'passkey' && record.user === holder.user && !(await hasFreshLogin(credentials, holder, context.clock.now())))
+    throw staleLogin();
   await credentials.delete(record, holder.user);
   return summaryOf(record, holder);
-}
-
-function summaryOf({ created_at, created_by, expires_at, id, name, roles, type, user }: Credential, holder: Holder): CredentialSummary {
-  const optional = { ...(name !== undefined && { name }), ...(created_by !== undefined && { created_by }) };
-  return { id, user, roles, ...optional, created_at, expires_at, is_current: holder.sources.includes(`${type}/${id}`) };
 }

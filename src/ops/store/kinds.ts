@@ -60,12 +60,12 @@ export function writerOf(kind: Kind): string {
   return kind === 'event' ? 'controllers and agents' : 'the controller';
 }
 
-/** Throws `unsupported` for the records of secrets and credentials, even with `force`: a change needs checks of its own. */
+/** Throws `unsupported` for the records of secrets, users and credentials, even with `force`: a change needs checks of its own. */
 export function refuseSecrets(kind: Kind): void {
-  if (kind === 'credential')
-    throw new PhotonError('unsupported', 'tokens, sessions and passkeys have their own commands; nothing was changed', {
+  if (kind === 'credential' || kind === 'user')
+    throw new PhotonError('unsupported', 'users, tokens, sessions and passkeys have their own commands; nothing was changed', {
       where: kind,
-      next: 'See: photoncloud-ctl token list',
+      next: kind === 'user' ? 'See: photoncloud-ctl user list' : 'See: photoncloud-ctl token list',
     });
   if (kind !== 'secret' && kind !== 'secret-value') return;
   throw new PhotonError('unsupported', 'secrets have their own commands; nothing was changed', {

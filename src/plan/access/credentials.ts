@@ -1,10 +1,10 @@
-// Decides about API tokens, sessions, login links and passkeys. Pure.
+// Decides about API tokens, sessions, login links, invitations, passkeys and passwords. Pure.
 // Guarantees: a credential neither outlives nor exceeds those that it came from. Their number is bounded.
 import { sha256Hex } from '#model/core/digest.ts';
-import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate } from '#model/core/generated.ts';
+import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate, User } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
-import { hasRole, type RoleBinding } from './person.ts';
+import { hasRole, personRoles, type RoleBinding } from './person.ts';
 
 export type CredentialType = Credential['type'];
 
@@ -15,10 +15,13 @@ const hourMs = 3_600_000;
 
 /** `lifetimeMs`: the longest. `most`: in the cluster. */
 export const credentialRules = {
-  token: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: Infinity },
+  token: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: 32 },
   session: { lifetimeMs: 12 * hourMs, most: 2000, mostOfPerson: 32 },
   link: { lifetimeMs: hourMs / 4, most: 1000, mostOfPerson: 32 },
-  passkey: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: 16 },
+  passkey: { lifetimeMs: Infinity, most: 4000, mostOfPerson: 16 },
+  // A user has at most one of these, so the limit of users bounds them.
+  invitation: { lifetimeMs: 7 * 24 * hourMs, most: Infinity, mostOfPerson: Infinity },
+  password: { lifetimeMs: Infinity, most: Infinity, mostOfPerson: Infinity },
 } as const satisfies Record<CredentialType, object>;
 
 /** Formats the secret of a credential. Its prefix lets scanners find a leaked secret. */
@@ -28,13 +31,24 @@ export function formatSecret({ id, type }: Pick<Credential, 'type' | 'id'>, rand
 
 /** Parses the type and id in a text from `formatSecret`; undefined for any other text. */
 export function parseSecret(text: string): Pick<Credential, 'type' | 'id'> | undefined {
-  const [, type, id] = /^photoncloud_(token|session|link)_([0-9a-f]{16})_[0-9a-f]{64}$/.exec(text) ?? [];
+  const [, type, id] = /^photoncloud_(token|session|link|invitation)_([0-9a-f]{16})_[0-9a-f]{64}$/.exec(text) ?? [];
   return id === undefined ? undefined : { type: type as CredentialType, id };
 }
 
 /** Checks whether `own` allows everything that `asked` does. */
 export function includesRoles(own: readonly RoleBinding[], asked: readonly RoleBinding[]): boolean {
   return asked.every(({ role, stack }) => hasRole({ name: '', roles: own }, role, stack));
+}
+
+/** Returns what both `asked` and `own` allow. */
+function commonRoles(asked: readonly RoleBinding[], own: readonly RoleBinding[]): RoleBinding[] {
+  return asked.flatMap((one) => {
+    if (includesRoles(own, [one])) return [one];
+    return own.flatMap(({ role, stack = one.stack }) => {
+      const lower = personRoles.find((each) => each === role || each === one.role) ?? role;
+      return (one.stack ?? stack) === stack ? { role: lower, ...(stack !== undefined && { stack }) } : [];
+    });
+  });
 }
 
 /** Formats roles for users: `deployer of shop, viewer`. */
@@ -56,17 +70,31 @@ export function holderOfCertificate(client: ClientCertificate, type: 'certificat
   return { user, roles: [{ role }], sources: [`${type}/${fingerprint}`], root_expires_at: end };
 }
 
-/** Returns the user and the roles of a credential. A link works only once, so its session does not depend on it. */
+/** Returns the user and the roles of a credential. No session depends on a link or an invitation, which work only once, or on a password. */
 export function holderOfCredential({ expires_at, groups, id, roles, root_expires_at, sources, type, user }: Credential): Holder {
   const end = type === 'token' ? expires_at : root_expires_at;
-  const own = type === 'link' ? [] : [`${type}/${id}`];
+  const own = ['link', 'invitation', 'password'].includes(type) ? [] : [`${type}/${id}`];
   return { user, roles, sources: [...sources, ...own], ...(groups && { groups }), ...(end !== undefined && { root_expires_at: end }) };
 }
 
-/** Returns the holder for a new passkey, which outlives its session. Undefined after OIDC: only the provider knows that a user has left. */
-export function holderForPasskey(holder: Holder): Holder | undefined {
-  if (holder.sources.some((source) => source.startsWith('oidc/'))) return undefined;
-  return { ...holder, sources: holder.sources.filter((source) => !/^(session|passkey)\//.test(source)) };
+export function holderOfUser({ login_id: login, name, roles }: User): Holder {
+  return { user: name, roles, sources: [`user/${login}`] };
+}
+
+/** Returns the id of the last source of this type; undefined if there is none. */
+export function sourceIdOf({ sources }: Pick<Holder, 'sources'>, type: 'user' | 'token' | 'session'): string | undefined {
+  return sources.findLast((source) => source.startsWith(`${type}/`))?.slice(type.length + 1);
+}
+
+/** Returns the present roles of a user's credential. A personal token, and what came from it, gets no more than it was created with. */
+export function rolesOfUser(record: Credential, { roles }: User): RoleBinding[] {
+  return record.type === 'token' || sourceIdOf(record, 'token') !== undefined ? commonRoles(record.roles, roles) : roles;
+}
+
+/** Checks whether a session may change its user's login: it began in the last ten minutes, and not by a link, which any session creates. */
+export function isFreshLogin(session: Credential, nowMs: number): boolean {
+  const isDirect = (sourceIdOf(session, 'session') ?? sourceIdOf(session, 'token')) === undefined;
+  return isDirect && nowMs - (parseTimestamp(session.created_at) ?? 0) <= hourMs / 6;
 }
 
 /** Checks whether a user may create and revoke credentials with these roles. */
@@ -79,14 +107,13 @@ export function tokenRefusal(holder: Holder, roles: readonly RoleBinding[]): str
   const needed = roles.some(({ role }) => role === 'admin') ? 'admin' : 'operator';
   if (!manages(holder, roles)) return `this token needs the role ${needed} for the cluster, and you are ${describeRoles(holder.roles)}`;
   // The new one would outlive the revocation of a stolen one.
-  const isToken = holder.sources.some((source) => source.startsWith('token/'));
-  return isToken && !manages(holder, [{ role: 'admin' }])
-    ? 'only a token with the role admin may create tokens; log in with a certificate or OIDC'
+  return sourceIdOf(holder, 'token') !== undefined && !manages(holder, [{ role: 'admin' }])
+    ? 'only a token with the role admin may create tokens; log in as a user, or with a certificate or OIDC'
     : undefined;
 }
 
 export function isExpired({ expires_at }: Pick<Credential, 'expires_at'>, nowMs: number): boolean {
-  return (parseTimestamp(expires_at) ?? 0) <= nowMs;
+  return expires_at !== undefined && (parseTimestamp(expires_at) ?? 0) <= nowMs;
 }
 
 /** Returns whether a listed certificate has neither expired nor been revoked. */
@@ -100,11 +127,13 @@ export interface SourceRecords {
   certificate?: ClientCertificate | undefined;
   revocation?: RevokedCertificate | 'invalid' | undefined;
   oidc?: OidcSettings | undefined;
+  user?: User | undefined;
 }
 
-/** Checks whether a source of the credential still exists, with all its roles. */
+/** Checks whether a source of the credential still exists; a certificate or a provider also with all its roles. */
 export function isBackedBy({ groups = [], roles }: Credential, source: string, records: SourceRecords, nowMs: number): boolean {
-  const { certificate, credential, oidc, revocation } = records;
+  const { certificate, credential, oidc, revocation, user } = records;
+  if (user) return user.disabled !== true && source === `user/${user.login_id}`;
   if (revocation === 'invalid') return false;
   if (source.startsWith('unlisted/')) return !revocation || !isRefused(revocation, nowMs);
   if (certificate) return isAccepted(certificate, revocation, nowMs) && includesRoles([{ role: certificate.role }], roles);

@@ -160,7 +160,9 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   // A listed certificate is a login with any name and role, and outlives the credential of its writer.
   'client-certificate': { toWrite: 'admin' },
   'api-request': { toWrite: 'none' },
+  user: { toRead: 'operator', toWrite: 'none' },
   credential: { toWrite: 'none' },
+  'login-budget': { toWrite: 'none' },
   oidc: { toRead: 'operator', toWrite: 'admin' },
   peer: ofCluster,
   'container-range': ofCluster,

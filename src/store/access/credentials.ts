@@ -1,4 +1,4 @@
-// Reads and writes API tokens, sessions, login links and passkeys.
+// Reads and writes API tokens, sessions, login links, invitations, passkeys and passwords.
 // Guarantees: the store gets only the hash of a secret. A change and its audit record are one transaction. Nothing is cached, so a revoked
 // credential is refused by every controller at once.
 // Callers must: check who asks.
@@ -23,6 +23,7 @@ import {
   isExpired,
   makeRoom,
   parseSecret,
+  rolesOfUser,
   type SourceRecords,
 } from '#plan/access/credentials.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
@@ -30,12 +31,13 @@ import type { ClusterPorts } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { Write } from '#store/commit.ts';
 import { getRecord } from '#store/read.ts';
+import { Users } from './users.ts';
 
 export interface CredentialsOptions extends Omit<ClusterPorts, 'log'> {
   audit: AuditChain;
 }
 
-export interface NewCredential extends Holder, Pick<Credential, 'type' | 'name' | 'passkey' | 'created_by'> {
+export interface NewCredential extends Holder, Pick<Credential, 'type' | 'name' | 'passkey' | 'password' | 'created_by' | 'first_creator'> {
   /** By default random. */
   id?: string;
   /** By default the longest of its type. */
@@ -47,36 +49,41 @@ const actions = {
   session: { created: 'logged_in', deleted: 'session_ended' },
   link: { created: 'login_link_created', deleted: 'login_link_deleted' },
   passkey: { created: 'passkey_added', deleted: 'passkey_deleted' },
+  invitation: { created: 'invitation_created', deleted: 'invitation_deleted' },
+  password: { created: 'password_set', deleted: 'password_deleted' },
 } as const;
 
 const attempts = 8;
 
 /** Every call throws the `store_*` errors. */
 export class Credentials {
+  readonly users: Users;
   readonly #options: CredentialsOptions;
   /** By person: logins in a loop would push other acts out of the audit. */
   readonly #created: FailureLimit;
 
   constructor(options: CredentialsOptions) {
     this.#options = options;
+    this.users = new Users(options);
     this.#created = new FailureLimit({ clock: options.clock, burst: 200, refillMs: 10_000, maxAddresses: 4096 });
   }
 
   /**
-   * Creates a credential; only the result has its secret. `spent` changes the link or passkey of a login in the same transaction: it throws
+   * Creates a credential; only the result has its secret. `spent` changes the credential of a login in the same transaction: it throws
    * `api_denied` if another login was first. Throws `invalid_argument`, `too_many_requests`, and `conflict` if there is no room.
    */
   async create({ lifetimeMs, ...fields }: NewCredential, spent?: Write): Promise<{ record: Credential; secret: string }> {
     const { clock, clusterId, random } = this.#options;
     const { id = random.hex(8), root_expires_at: rootEnd, type } = fields;
-    if (this.#created.fail(fields.user) === 'limited')
+    const actor = fields.created_by ?? fields.user;
+    if (this.#created.fail(actor) === 'limited')
       throw new PhotonError('too_many_requests', `could not create the ${type}: too many logins and new tokens in a short time`, {
         next: 'Wait a minute',
       });
     const secret = formatSecret({ type, id }, random.hex(32));
     const end = Math.min(clock.now() + (lifetimeMs ?? credentialRules[type].lifetimeMs), parseTimestamp(rootEnd ?? '') ?? Infinity);
-    const times = { created_at: timestamp(clock.now()), expires_at: timestamp(end) };
-    const record = { ...fields, id, ...times, ...(type !== 'passkey' && { hash_sha256: sha256Hex(secret) }) };
+    const times = { created_at: timestamp(clock.now()), ...(end < Infinity && { expires_at: timestamp(end) }) };
+    const record = { ...fields, id, ...times, ...(type !== 'passkey' && type !== 'password' && { hash_sha256: sha256Hex(secret) }) };
     const checked = validateRecord('credential', record, { unknownFields: 'refuse' });
     if (!checked.ok)
       throw new PhotonError('invalid_argument', `could not create the ${type}: ${checked.problems.map(describeProblem).join('; ')}`);
@@ -84,13 +91,7 @@ export class Credentials {
     const reason = [record.name, describeRoles(record.roles)].filter(Boolean).join(': ').slice(0, 512);
     for (let attempt = 0; attempt < attempts; attempt++) {
       const room = await this.#room(record);
-      const outcome = await this.#commit(
-        [write, ...room, ...(spent ? [spent] : [])],
-        record,
-        'created',
-        fields.created_by ?? fields.user,
-        reason,
-      );
+      const outcome = await this.#commit([write, ...room, ...(spent ? [spent] : [])], record, 'created', actor, reason);
       if (outcome.status === 'done') return { record, secret };
       if (spent && outcome.status === 'conflict' && outcome.current.get(spent.key)?.modRevision !== spent.expect)
         throw new PhotonError('api_denied', 'this login was used already');
@@ -98,20 +99,24 @@ export class Credentials {
     throw new PhotonError('conflict', `could not create the ${type}: other logins kept changing the records`, { next: 'Try again' });
   }
 
-  /** Returns the credential with this secret, if it has one of the types and is valid now. */
+  /** Returns the credential with this secret, if it has one of the types and is valid now. It has its present roles. */
   async verify(secret: string, types: readonly CredentialType[]): Promise<Entry<Credential> | undefined> {
     const named = parseSecret(secret);
     const entry = named && types.includes(named.type) ? await this.find(named.type, named.id) : undefined;
     const hash = entry?.record.hash_sha256;
     if (!entry || hash === undefined || !timingSafeEqual(Buffer.from(hash), Buffer.from(sha256Hex(secret)))) return undefined;
-    return (await this.isValid(entry.record)) ? entry : undefined;
+    const record = await this.current(entry.record);
+    return record && { ...entry, record };
   }
 
-  async isValid(record: Credential): Promise<boolean> {
+  /** Returns the credential with its present roles; undefined if it has expired, or one of its sources has ended. */
+  async current(record: Credential): Promise<Credential | undefined> {
     const { clock } = this.#options;
-    if (isExpired(record, clock.now())) return false;
-    const isBacked = async (source: string): Promise<boolean> => isBackedBy(record, source, await this.#recordsOf(source), clock.now());
-    return (await Promise.all(record.sources.map(isBacked))).every(Boolean);
+    if (isExpired(record, clock.now())) return undefined;
+    const found = await Promise.all(record.sources.map(async (source) => ({ source, ...(await this.#recordsOf(record, source)) })));
+    if (!found.every(({ source, ...records }) => isBackedBy(record, source, records, clock.now()))) return undefined;
+    const user = found.find((one) => one.user)?.user;
+    return user ? { ...record, roles: rolesOfUser(record, user) } : record;
   }
 
   /** Finds a credential, even an expired one. */
@@ -135,12 +140,22 @@ export class Credentials {
     throw new PhotonError('conflict', `could not delete the ${type}: logins kept changing it`, { next: 'Try again' });
   }
 
-  /** Deletes sessions and links after a restore, which undoes revocations. Returns the tokens and passkeys: only users can replace them. */
+  /** Replaces a password, and ends the other sessions of its user. Throws `conflict` if the password was changed or used meanwhile. */
+  async replacePassword(entry: Entry<Credential>, password: NonNullable<Credential['password']>, keptSession: string): Promise<void> {
+    const { key, modRevision: expect, record } = entry;
+    const others = (await this.list('session')).filter((one) => one.record.user === record.user && one.record.id !== keptSession);
+    const writes = [{ key, expect, value: encodeRecord({ ...record, password }) }, ...others.map(deletionOf)];
+    const outcome = await this.#commit(writes, record, 'created', record.user, password.totp === undefined ? 'without TOTP' : 'with TOTP');
+    if (outcome.status !== 'done')
+      throw new PhotonError('conflict', 'could not save the password: a login has changed the records', { next: 'Try again' });
+  }
+
+  /** Deletes sessions, links and invitations after a restore, which undoes revocations. Returns the others: only users can replace them. */
   async endRestored(actor: string): Promise<Credential[]> {
     const kept: Credential[] = [];
     for (const { record } of await this.list())
-      if (record.type === 'session' || record.type === 'link') await this.delete(record, actor);
-      else if (await this.isValid(record)) kept.push(record);
+      if (['session', 'link', 'invitation'].includes(record.type)) await this.delete(record, actor);
+      else if (await this.current(record)) kept.push(record);
     return kept;
   }
 
@@ -151,24 +166,20 @@ export class Credentials {
 
   async #room(record: Credential): Promise<Write[]> {
     const { type } = record;
-    let existing = await this.list(type);
-    const ended: Write[] = [];
-    // Those whose source has ended are in no list, so the person could not delete them.
-    for (const entry of type === 'passkey' ? existing : [])
-      if (entry.record.user === record.user && !(await this.isValid(entry.record))) ended.push(deletionOf(entry));
-    existing = existing.filter(({ key }) => !ended.some((one) => one.key === key));
+    const existing = await this.list(type);
     const room = makeRoom(
       existing.map((entry) => entry.record),
       record,
       this.#options.clock.now(),
     );
-    if (typeof room !== 'string') return [...ended, ...existing.filter((entry) => room.includes(entry.record)).map(deletionOf)];
+    if (typeof room !== 'string') return existing.filter((entry) => room.includes(entry.record)).map(deletionOf);
     const next = type === 'link' ? 'Use one of them, or wait until they expire' : `Delete a ${type} that is not in use`;
     throw new PhotonError('conflict', `could not create the ${type}: ${room}`, { next });
   }
 
-  async #recordsOf(source: string): Promise<SourceRecords> {
+  async #recordsOf({ user }: Credential, source: string): Promise<SourceRecords> {
     const [type = '', id = ''] = source.split('/');
+    if (type === 'user') return { user: await this.users.find(user) };
     if (type === 'oidc') return { oidc: await this.oidc() };
     if (type !== 'certificate' && type !== 'unlisted') return { credential: (await this.find(type as CredentialType, id))?.record };
     const [listed, revoked] = await Promise.all([this.#read('client-certificate', id), this.#read('revoked-certificate', id)]);
@@ -185,12 +196,17 @@ export class Credentials {
     return parsed && (parsed.ok ? (parsed.entry as Entry<RecordByKind[K]>) : 'invalid');
   }
 
-  async #commit(writes: Write[], { id, type }: Credential, what: 'created' | 'deleted', actor: string, reason: string) {
-    const subject = `${type === 'token' ? 'api-token' : type}/${id}`;
+  async #commit(writes: Write[], record: Credential, what: 'created' | 'deleted', actor: string, reason: string) {
+    const [{ type }, subject] = [record, subjectOf(record)];
     const outcome = await this.#options.audit.commit({ writes }, [{ actor, action: actions[type][what], subject, reason, result: 'done' }]);
     if (outcome.status === 'failed') throw outcome.error;
     return outcome;
   }
+}
+
+function subjectOf({ id, name = id, type, user }: Credential): string {
+  if (type === 'invitation' || type === 'password') return `user/${user}`;
+  return type === 'token' ? `api-token/${name}` : `${type}/${id}`;
 }
 
 export function deletionOf({ key, modRevision }: Entry<Credential>): Write {

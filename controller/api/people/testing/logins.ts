@@ -1,11 +1,13 @@
 // A client that logs in, for tests.
 import assert from 'node:assert/strict';
+import { createHmac } from 'node:crypto';
 import { text } from 'node:stream/consumers';
 import { loginPaths, sessionKeyHeader } from '#api/people-protocol.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import type { CredentialSummary } from '#ops/access/credentials.ts';
+import type { CredentialSummary } from '#ops/access/logins.ts';
+import type { RoleBinding } from '#plan/access/person.ts';
 import type { TestApi, TestRequest } from './api.ts';
 
 type SessionHeaders = Record<'cookie' | typeof sessionKeyHeader, string>;
@@ -34,6 +36,24 @@ export async function linkOf(api: TestApi, caller: TestRequest): Promise<string>
 /** Returns a browser that has opened a link of the caller. */
 export async function browserOf(api: TestApi, caller: TestRequest): Promise<{ headers: SessionHeaders }> {
   return { headers: halvesOf(await post(api, loginPaths.link, { token: await linkOf(api, caller) }, { agent: caller.agent })) };
+}
+
+/** Invites a user, and returns the link and the headers with which its page changes the account. */
+export async function invite(api: TestApi, admin: TestRequest, input: { name: string; roles?: RoleBinding[]; reset?: true }) {
+  const { body, status } = await api.call('inviteUser', input, admin);
+  assert.equal(status, 200, JSON.stringify(body));
+  const { url } = body as { url: string };
+  return { url, headers: { authorization: `Bearer ${new URL(url).hash.slice(1)}` } };
+}
+
+/** Computes a code as RFC 6238 says, without the controller's library. `seed`: 32 characters of base32. */
+export function codeOf(seed: string, atMs: number): string {
+  const bits = seed.replaceAll(/./g, (letter) => 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'.indexOf(letter).toString(2).padStart(5, '0'));
+  const key = Buffer.from((bits.match(/.{8}/g) ?? []).map((byte) => parseInt(byte, 2)));
+  const counter = Buffer.alloc(8);
+  counter.writeUInt32BE(Math.floor(atMs / 30_000), 4);
+  const mac = createHmac('sha1', key).update(counter).digest();
+  return String((mac.readUInt32BE(mac.readUInt8(19) & 15) & 0x7fffffff) % 1_000_000).padStart(6, '0');
 }
 
 /** Returns the newest session that the caller depends on; the status if it is refused. */

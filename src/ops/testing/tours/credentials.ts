@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { CredentialsContext } from '#ops/access/credentials.ts';
+import type { CredentialsContext } from '#ops/access/logins.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 import type { PersonRole } from '#plan/access/person.ts';
 import { Credentials } from '#store/access/credentials.ts';
@@ -30,8 +30,8 @@ export const tour: Tour = async (ops, context) => {
     assert.deepEqual([(await list(as('viewer'))).length, (await list(as('operator'))).length], [1, 2]);
     await assert.rejects(end(as('viewer'), { id: ofAdmin.id }), { code: 'not_found' });
     await assert.rejects(end(as('operator'), { id: ofAdmin.id }), { code: 'api_denied' });
-    await end(as('viewer'), { id: ofViewer.id });
+    await end(as(type === 'session' ? 'viewer' : 'operator'), { id: ofViewer.id });
     await context.clock.advance(366 * 86_400_000);
-    assert.deepEqual(await list(as('admin')), []);
+    assert.equal((await list(as('admin'))).length, type === 'session' ? 0 : 1);
   }
 };

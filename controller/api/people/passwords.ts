@@ -1,0 +1,131 @@
+// Sets the passwords of users, and logs users in with them.
+// Guarantees: an attempt is counted for all controllers before it is checked. A refusal does not say whether the name, the password or the
+// code was wrong. A code logs in at most once.
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { accountPaths, loginPaths, type NewPassword, passwordLength } from '#api/people-protocol.ts';
+import { senderOf } from '#model/core/address.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { isObject } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { parseRecord } from '#model/validation/parse-entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { type Holder, holderOfCredential } from '#plan/access/credentials.ts';
+import { type Budget, budgetsOf, spend } from '#plan/access/login-budgets.ts';
+import { commitOne, type Write } from '#store/commit.ts';
+import { accountHooks, addToAccount, ownerOf } from './account.ts';
+import { addressOf } from './browser.ts';
+import { type LoginOptions, startSession, textIn } from './logins.ts';
+import { type Password, PasswordKeys } from './password-keys.ts';
+
+const mostKnownSources = 8;
+const conflicts = 8;
+
+export function addPasswordRoutes(app: FastifyInstance, options: LoginOptions): void {
+  const open = { onRequest: options.callers.admitStranger };
+  app.post(loginPaths.password, open, async (request, reply) => {
+    const { holder, spent } = await check(options, request);
+    await reply.send(await startSession(options, reply, { ...holder, name: 'password' }, spent));
+  });
+  app.post(loginPaths.passwordToken, open, async (request, reply) => {
+    const { holder, spent } = await check(options, request);
+    const { secret } = await options.credentials.create({ type: 'session', ...holder, name: 'password, for the CLI' }, spent);
+    await reply.send({ token: secret });
+  });
+  app.post(accountPaths.password, accountHooks(options), (request, reply) => setPassword(options, request, reply));
+}
+
+/** Checks a login. `spent` uses up its code, and fails if the password has changed meanwhile. Throws `api_denied`, `too_many_requests`. */
+async function check(options: LoginOptions, request: FastifyRequest): Promise<{ holder: Holder; spent: Write }> {
+  const { callers, credentials } = options;
+  callers.countAttempt(request);
+  const [name, password] = [textIn(request, 'name').trim().toLowerCase(), textIn(request, 'password')];
+  const code = isObject(request.body) && request.body['code'] ? textIn(request, 'code') : '';
+  const keys = await PasswordKeys.open(options);
+  const user = await credentials.users.find(name);
+  // An unknown name takes the same steps, and so the same time.
+  const entry = await credentials.find('password', user?.login_id ?? '0');
+  const [stored, hashes] = [entry?.record.password, keys.attemptHashes(name, senderOf(addressOf(request)))];
+  const known = stored?.known_sources ?? [];
+  await countAttempt(options, budgetsOf(hashes, known));
+  const isRight = await keys.matches(password, stored, known.includes(hashes.known));
+  const current = entry && isRight && (await credentials.current(entry.record));
+  const step = current && stored?.totp !== undefined ? await keys.stepOf(current.id, stored.totp, code) : undefined;
+  if (!entry || !stored || !current || (stored.totp !== undefined && (step ?? 0) <= (stored.totp_step ?? 0))) {
+    const next = 'Try again; each code works only once. If you have lost your login, ask an admin for a new invitation';
+    // An unknown name may be a password in the wrong field, so it is not audited.
+    throw callers.refusal(request, 'password', 'the name, the password or the code is wrong', next, user?.name);
+  }
+  const sources = [...new Set([hashes.known, ...known])].slice(0, mostKnownSources);
+  const used = { ...entry.record, password: { ...stored, known_sources: sources, ...(step !== undefined && { totp_step: step }) } };
+  return { holder: holderOfCredential(current), spent: { key: entry.key, expect: entry.modRevision, value: encodeRecord(used) } };
+}
+
+/** Counts an attempt in the store. Throws `too_many_requests`, and writes nothing, if one of the budgets is used up. */
+async function countAttempt({ clock, clusterId, store }: LoginOptions, budgets: readonly Budget[]): Promise<void> {
+  const tooMany = (waitMs: number): PhotonError =>
+    new PhotonError('too_many_requests', 'too many attempts to log in with this name, or from your address', {
+      next: `Try again in ${Math.ceil(waitMs / 1000)} seconds, or log in with a passkey`,
+    });
+  for (let conflict = 0; conflict < conflicts; conflict++) {
+    const writes: Write[] = [];
+    for (const budget of budgets) {
+      const key = keyOf(clusterId, 'login-budget', budget.id);
+      const { kv } = await store.get(key);
+      const next = spend(budget, parseRecord(clusterId, 'login-budget', kv), clock.now());
+      if (typeof next === 'number') throw tooMany(next);
+      writes.push({ key, expect: kv?.modRevision ?? 0, value: encodeRecord(next) });
+    }
+    const outcome = await commitOne(store, { writes });
+    if (outcome.status === 'failed') throw outcome.error;
+    if (outcome.status === 'done') return;
+  }
+  throw tooMany(5000);
+}
+
+async function setPassword(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  const { callers, credentials } = options;
+  callers.countAttempt(request);
+  const owner = await ownerOf(options, request);
+  const [asked, keys] = [readNewPassword(request), await PasswordKeys.open(options)];
+  const entry = await credentials.find('password', owner.loginId);
+  const stored = entry?.record.password;
+  const hash = asked.password === undefined ? stored : await keys.hash(asked.password);
+  if (!hash) throw new PhotonError('invalid_argument', 'you have no password yet', { where: '$.password' });
+  const sources = stored?.known_sources ?? [keys.attemptHashes(owner.holder.user, senderOf(addressOf(request))).known];
+  const totp = await nextTotp(keys, owner.loginId, asked.totp, stored);
+  const password = { salt: hash.salt, argon2id: hash.argon2id, known_sources: sources, ...totp };
+  // Another request may have used the invitation since it was checked.
+  if (!entry || owner.spent) return addToAccount(options, reply, owner, { type: 'password', id: owner.loginId, password });
+  await credentials.replacePassword(entry, password, owner.proof);
+  await reply.code(204).send();
+}
+
+/** Returns the fields for TOTP after a change. Throws `invalid_argument` if the code does not fit the new seed. */
+async function nextTotp(
+  keys: PasswordKeys,
+  loginId: string,
+  asked: NewPassword['totp'],
+  stored: Password | undefined,
+): Promise<Pick<Password, 'totp' | 'totp_step'>> {
+  if (!asked) return asked === undefined && stored?.totp ? { totp: stored.totp, totp_step: stored.totp_step ?? 0 } : {};
+  const totp = keys.encryptSeed(loginId, asked.seed);
+  const step = await keys.stepOf(loginId, totp, asked.code);
+  if (step !== undefined) return { totp, totp_step: step };
+  throw new PhotonError('invalid_argument', 'the code is wrong; nothing was changed', {
+    next: "Enter the code that your app shows now, and check your phone's clock",
+  });
+}
+
+function readNewPassword({ body }: FastifyRequest): NewPassword {
+  const { password, totp } = isObject(body) ? body : {};
+  const { max, min } = passwordLength;
+  if (password !== undefined && (typeof password !== 'string' || password.length < min || password.length > max))
+    throw new PhotonError('invalid_argument', `a password must have from ${min} to ${max} characters`);
+  const { code, seed } = isObject(totp) ? totp : {};
+  if (totp !== undefined && totp !== false && (typeof code !== 'string' || typeof seed !== 'string' || !/^[A-Z2-7]{32}$/.test(seed)))
+    throw new PhotonError('invalid_argument', 'is not valid', {
+      where: '$.totp',
+      expected: 'a seed of 32 characters in base32 and a code, or false',
+    });
+  return { password, totp } as NewPassword;
+}

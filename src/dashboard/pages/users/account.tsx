@@ -1,0 +1,62 @@
+// The caller's own password, passkeys, personal tokens and sessions.
+import { statusOf } from '#dashboard/api/client.ts';
+import { noteChanges } from '#dashboard/api/live.ts';
+import { describeRoles, useLoginMethods, usePerson } from '#dashboard/api/person.ts';
+import { UserLogin } from '#dashboard/pages/login.tsx';
+import { Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
+import { Command, ctl } from '#dashboard/ui/text.tsx';
+import { CreateToken, Credentials } from './credentials.tsx';
+import { AddPasskey, PasswordForm, useAccount } from './own-login.tsx';
+
+const refresh = (): void => noteChanges();
+
+export function Account() {
+  const { data: person } = usePerson();
+  const { data: methods } = useLoginMethods();
+  const account = useAccount();
+  if (!person) return null;
+  const { name, roles } = person;
+  return (
+    <Page title="Account" summary={`${name}: ${describeRoles(roles)}`}>
+      <div className="logins">
+        {statusOf(account.error) === 404 ? (
+          <Notice tone="idle" title="You have logged in with a certificate, a token or single sign-on">
+            <p>Only an invited user has a password, passkeys and personal tokens.</p>
+          </Notice>
+        ) : (
+          <Loaded query={account}>
+            {(data) => (
+              <>
+                <Section title="Login">
+                  <div className="card padded column own-login">
+                    {data.may_change ? (
+                      <>
+                        {methods?.passkey && <AddPasskey onDone={refresh} />}
+                        <PasswordForm account={data} onDone={refresh} />
+                      </>
+                    ) : (
+                      <>
+                        <p>To change your password, authenticator app or passkeys, log in again.</p>
+                        <UserLogin name={name} onDone={refresh} />
+                      </>
+                    )}
+                  </div>
+                </Section>
+                <Credentials type="passkey" user={name}>
+                  {methods?.passkey === false
+                    ? 'Browsers use passkeys only at a host name, not at an address.'
+                    : 'With one, you log in without a password.'}
+                </Credentials>
+                <Credentials type="token" user={name} actions={<CreateToken isPersonal />}>
+                  A personal token acts as you, and ends with your user. The command line asks for it, or with --user for your password:
+                  <Command text={ctl('login', location.origin)} />
+                </Credentials>
+              </>
+            )}
+          </Loaded>
+        )}
+        <Credentials type="session" user={name} />
+      </div>
+    </Page>
+  );
+}

@@ -1,0 +1,179 @@
+// The users of the cluster, and all tokens, sessions and passkeys. Only an admin changes users.
+import { useState } from 'react';
+import { describeRoles, type Roles, usePerson } from '#dashboard/api/person.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { CopyField, TextField } from '#dashboard/ui/fields.tsx';
+import { Empty, Notice, Page } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
+import { Command, ctl, flags, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Actor, actorRule, CreateToken, Credentials } from './credentials.tsx';
+import { roleArguments, RoleFields } from './roles.tsx';
+
+type User = ResultOf<'listUsers'>[number];
+
+const tones = { active: 'good', invited: 'busy', expired: 'warn', disabled: 'idle' } as const;
+const endsLogin = 'the password, passkeys, sessions and personal tokens end at once';
+
+export function Users() {
+  const { data: person } = usePerson();
+  // The stream of changes has no users.
+  const users = useOperation('listUsers', {}, { watch: [], everyMs: 5000 });
+  return (
+    <Page title="Users" summary="The logins of users and pipelines" actions={<Invite />}>
+      <LoadedTable
+        label="users"
+        query={users}
+        keyOf={({ name }) => name}
+        textOf={({ name, roles, state }) => `${name} ${state} ${describeRoles(roles)}`}
+        empty={<Empty title="No users yet">An admin invites a user with a link.</Empty>}
+        columns={[
+          { title: 'Name', cell: ({ name }) => <Actor name={name} /> },
+          { title: 'State', cell: ({ state }) => <Status tone={tones[state]}>{wordsOf(state)}</Status> },
+          { title: 'Roles', kind: 'detail', cell: ({ roles }) => describeRoles(roles) },
+          {
+            title: 'Login',
+            kind: 'detail',
+            cell: ({ methods }) => <span className="muted">{methods.join(', ').replace('totp', 'TOTP')}</span>,
+          },
+          { title: 'Actions', kind: 'actions', cell: (user) => <UserActions user={user} isOwn={user.name === person?.name} /> },
+        ]}
+      />
+      <div className="logins">
+        <Credentials type="token" actions={<CreateToken />}>
+          A token lets a pipeline deploy, also limited to one stack.
+        </Credentials>
+        <Credentials type="session" />
+        <Credentials type="passkey">Users add them on their page Account.</Credentials>
+      </div>
+    </Page>
+  );
+}
+
+function showInvitation({ expires_at: end, name, url }: ResultOf<'inviteUser'>) {
+  const hint = (
+    <>
+      Send it only to {name}. It is shown only now, works once, and expires <Time at={end} />.
+    </>
+  );
+  return <CopyField label="Invitation link" hint={hint} text={url} />;
+}
+
+function Invite() {
+  const [name, setName] = useState('');
+  const [roles, setRoles] = useState<Roles>([]);
+  return (
+    <Action
+      label="Invite a user"
+      look="primary"
+      title="Invite a user"
+      operation="inviteUser"
+      input={{ name, roles }}
+      isIncomplete={name === ''}
+      changes={[{ subject: `user/${name || 'NAME'}`, action: 'create', differences: [{ path: 'roles', after: describeRoles(roles) }] }]}
+      command={ctl('user', 'invite', name || 'NAME', ...flags({ role: roleArguments(roles) }))}
+      onOpen={() => {
+        setName('');
+        setRoles([{ role: 'viewer' }]);
+      }}
+      showResult={showInvitation}
+    >
+      <TextField
+        label="Name"
+        hint="For the login and the audit, such as anna or anna.meyer"
+        {...actorRule}
+        value={name}
+        onChange={({ target }) => setName(target.value.toLowerCase())}
+      />
+      <RoleFields roles={roles} onChange={setRoles} />
+    </Action>
+  );
+}
+
+function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
+  const { name } = user;
+  const [roles, setRoles] = useState(user.roles);
+  // The dialog with the remaining access must outlast the new state.
+  const [isDisabling, setDisabling] = useState(false);
+  const subject = `user/${name}`;
+  return (
+    <div className="user-actions">
+      <Action
+        label="Change roles"
+        title={`Change the roles of ${name}`}
+        operation="setUserRoles"
+        input={{ name, roles }}
+        changes={[
+          { subject, action: 'update', differences: [{ path: 'roles', before: describeRoles(user.roles), after: describeRoles(roles) }] },
+        ]}
+        command={ctl('user', 'set-roles', name, ...roleArguments(roles))}
+        onOpen={() => setRoles(user.roles)}
+      >
+        <RoleFields roles={roles} onChange={setRoles} />
+      </Action>
+      {!isOwn && (
+        <Action
+          label="Invite again"
+          title={`Invite ${name} again`}
+          operation="inviteUser"
+          input={{ name, reset: true }}
+          changes={[{ subject, action: 'update', notes: [user.state === 'active' ? endsLogin : 'only the new link works'] }]}
+          command={ctl('user', 'invite', name, '--reset')}
+          showResult={showInvitation}
+        />
+      )}
+      {!isOwn && (user.state !== 'disabled' || isDisabling) && (
+        <Action
+          label="Disable"
+          look="danger"
+          title={`Disable ${name}`}
+          operation="disableUser"
+          input={{ name }}
+          changes={[{ subject, action: 'update', notes: [endsLogin, 'only a new invitation enables the user again'] }]}
+          command={ctl('user', 'disable', name)}
+          onOpen={() => setDisabling(true)}
+          onClose={() => setDisabling(false)}
+          showResult={(remaining) => <Remaining name={name} {...remaining} />}
+        />
+      )}
+      {user.state === 'disabled' && (
+        <Action
+          label="Delete"
+          look="danger"
+          title={`Delete ${name}`}
+          operation="deleteUser"
+          input={{ name }}
+          changes={[{ subject, action: 'delete', notes: ['the audit keeps its records, and a new user can get this name'] }]}
+          command={ctl('user', 'delete', name)}
+        />
+      )}
+    </div>
+  );
+}
+
+function Remaining({ name, tokens, certificate }: { name: string } & ResultOf<'disableUser'>) {
+  return (
+    <>
+      <p>
+        {name} is disabled{tokens.length === 0 && ', and has created no token of a pipeline that is still valid'}.
+      </p>
+      {tokens.length > 0 && (
+        <Notice tone="warn" title={`${name} has created these tokens, which stay valid`}>
+          {tokens.map(({ id, roles, user }) => (
+            <p key={id}>
+              <code>{user}</code>: {describeRoles(roles)}
+            </p>
+          ))}
+          <p>You can revoke them below, in API tokens.</p>
+        </Notice>
+      )}
+      {certificate && (
+        <Notice tone="warn" title={`The certificate of ${name} for the store stays valid`}>
+          <p>To revoke it, you need a terminal on a controller's machine, as root:</p>
+          <Command text={ctl('store', 'credentials', '--name', certificate, '--revoke')} />
+        </Notice>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,22 @@
+// Makes the installing user the first admin.
+// Guarantees: changes no user that exists. Prints a link only to a terminal: tools that install machines keep the output.
+import type { InstallHost } from '#install/context.ts';
+import { insist, runAsAdmin } from '#install/machine/admin.ts';
+import type { Invitation, UserSummary } from '#ops/access/users.ts';
+
+/** Invites `name` as an admin if the cluster has no user. Returns the text that says how to log in. Throws as `insist`. */
+export function firstLogin(host: InstallHost, name: string): Promise<string> {
+  return insist(host.signal, 'the first admin', async () => {
+    const users = await runAsAdmin<UserSummary[]>(host, ['user', 'list']);
+    const invite = (who: string): string =>
+      `to get an invitation for the admin ${who}, run sudo photoncloud-ctl user invite ${who} --reset`;
+    if (users.length === 0) {
+      const { url } = await runAsAdmin<Invitation>(host, ['user', 'invite', name, '--role', 'admin']);
+      return host.terminal.interactive ? `${url}\nOpen this link within 7 days, to set the login of the admin ${name}.` : invite(name);
+    }
+    const [only] = users;
+    if (users.length === 1 && only && only.state !== 'active') return invite(only.name);
+    const [controller] = await runAsAdmin<{ api: string[] }[]>(host, ['get', 'controller']);
+    return controller?.api[0];
+  });
+}

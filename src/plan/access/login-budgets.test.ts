@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { LoginBudget } from '#model/core/generated.ts';
+import { budgetsOf, spend } from './login-budgets.ts';
+
+const hashes = { source: 'aaaa', account: 'bbbb', known: 'cccc' };
+
+test('an attempt counts against its address and its name, or only against a known address', () => {
+  const idsOf = (known: string[]) => budgetsOf(hashes, known).map(({ id }) => id);
+  assert.deepEqual([idsOf(['cccd']), idsOf(['cccc'])], [['source-aaa', 'account-bbb'], ['known-ccc']]);
+});
+
+test('a used budget refills, and one that a wrong clock has written locks no user out', () => {
+  const [budget, nowMs] = [{ id: 'source-aaa', burst: 3, refillMs: 1000 }, 1_800_000_000_000];
+  let stored: LoginBudget | undefined;
+  for (let count = 0; count < 3; count++) stored = spend(budget, stored, nowMs) as LoginBudget;
+  const isAllowedAt = (atMs: number) => typeof spend(budget, stored, atMs) === 'object';
+  assert.equal(spend(budget, stored, nowMs), 1000);
+  assert.deepEqual(
+    [999, 1000, -2000, -86_400_000].map((ms) => isAllowedAt(nowMs + ms)),
+    [false, true, false, true],
+  );
+});

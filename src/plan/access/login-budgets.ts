@@ -1,0 +1,36 @@
+// Limits logins with a password. Pure.
+// Guarantees: names that exist and names that do not are counted alike, in a fixed number of records. No attempt from another address
+// uses up the budget of an address from which the user has logged in before.
+import type { LoginBudget } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
+
+/** `burst` attempts at once, then one in `refillMs`. `known`: one user at a known address. */
+const rules = {
+  source: { burst: 30, refillMs: 20_000 },
+  account: { burst: 10, refillMs: 180_000 },
+  known: { burst: 10, refillMs: 180_000 },
+} as const;
+
+export interface Budget {
+  id: string;
+  burst: number;
+  refillMs: number;
+}
+
+/** Keyed hashes, in hexadecimal digits, of the client's address, of the name, and of both. */
+export type AttemptHashes = Record<keyof typeof rules, string>;
+
+/** Returns the budgets that an attempt counts against. `knownSources`: those of the user's password, if there is one. */
+export function budgetsOf(hashes: AttemptHashes, knownSources: readonly string[] = []): Budget[] {
+  const types = knownSources.includes(hashes.known) ? (['known'] as const) : (['source', 'account'] as const);
+  return types.map((type) => ({ id: `${type}-${hashes[type].slice(0, 3)}`, ...rules[type] }));
+}
+
+/** Returns the record after one more attempt. If the budget is used up, returns the milliseconds until it allows one. */
+export function spend({ burst, id, refillMs }: Budget, stored: LoginBudget | undefined, nowMs: number): LoginBudget | number {
+  const aheadMs = (parseTimestamp(stored?.full_at ?? '') ?? 0) - nowMs;
+  // Only a wrong clock writes a time that far ahead, and it must not lock a user out.
+  const usedMs = aheadMs > 2 * burst * refillMs ? 0 : Math.max(0, aheadMs);
+  const waitMs = usedMs - (burst - 1) * refillMs;
+  return waitMs > 0 ? waitMs : { budget: id, full_at: timestamp(nowMs + usedMs + refillMs) };
+}

@@ -1,0 +1,40 @@
+// Decides about the names of users and tokens, and about changes of users. Pure.
+// Guarantees: a user's name is that of no other actor in the audit. The cluster keeps an admin.
+import type { Credential, User } from '#model/core/generated.ts';
+import { hasRole, type RoleBinding } from './person.ts';
+
+/** `expired`: the invitation was not accepted in time, or the last passkey was deleted. */
+export type UserState = 'active' | 'invited' | 'expired' | 'disabled';
+
+export const mostUsers = 1000;
+
+/** Checks a name for a user or a token. All other actors have a `/` or an `@` in theirs, or one of the reserved names. */
+export function isValidName(name: string): boolean {
+  return /^[a-z0-9][a-z0-9._-]{0,31}$/.test(name) && !['anonymous', 'controller'].includes(name);
+}
+
+/** Returns the name of the first admin, from the name of the installing user on the machine. */
+export function firstAdminName(systemName = ''): string {
+  const name = systemName.toLowerCase().replace(/@.*/, '');
+  return isValidName(name) ? name : 'admin';
+}
+
+/** Returns a name for a token that none of `taken` has, such as `deployer-shop-2`. */
+export function freeTokenName([first]: readonly RoleBinding[], taken: ReadonlySet<string | undefined>): string {
+  const base = [first?.role, first?.stack].filter(Boolean).join('-').slice(0, 27);
+  let name = base;
+  for (let number = 2; taken.has(name); number++) name = `${base}-${number}`;
+  return name;
+}
+
+/** Returns the state of a user. `credentials`: those that have not expired, of any users. */
+export function stateOf({ disabled, login_id: login }: User, credentials: readonly Credential[]): UserState {
+  if (disabled) return 'disabled';
+  const types = credentials.filter(({ sources }) => sources.includes(`user/${login}`)).map(({ type }) => type);
+  return types.includes('password') || types.includes('passkey') ? 'active' : types.includes('invitation') ? 'invited' : 'expired';
+}
+
+/** Checks whether a user exists, is not disabled, and is an admin of the cluster. */
+export function isEnabledAdmin(user: User | undefined): boolean {
+  return user !== undefined && user.disabled !== true && hasRole(user, 'admin');
+}

@@ -130,7 +130,8 @@ const lazyBuiltins: Plugin = {
   setup(build) {
     // esbuild waits for an answer for each import that fits.
     const filter = new RegExp(`^(node:.+|${builtinModules.join('|')})$`);
-    build.onResolve({ filter }, ({ path }) => ({ path: path.replace(/^node:/, ''), namespace: 'builtin' }));
+    // Newer modules, such as node:sqlite, exist only with the prefix.
+    build.onResolve({ filter }, ({ path }) => ({ path: path.replace(/^(node:)?/, 'node:'), namespace: 'builtin' }));
     build.onLoad({ filter: /./, namespace: 'builtin' }, ({ path }) => ({
       contents: `module.exports=process.getBuiltinModule(${JSON.stringify(path)});`,
     }));

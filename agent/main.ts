@@ -81,7 +81,9 @@ import { openOwnStore } from './store.ts';
 import { Archives } from '#agent/volumes/archives.ts';
 import { DirectorySizes } from '#agent/explain/usage/directory-sizes.ts';
 import { createMeasure, engineDiskOf, unusableDisksOf } from '#agent/explain/usage/measure.ts';
+import { HistoryFile } from '#agent/explain/usage/history-file.ts';
 import { UsageMeter } from '#agent/explain/usage/meter.ts';
+import { HistoryRecorder, type RecorderOptions } from '#agent/explain/usage/recorder.ts';
 import { localNetwork } from '#agent/ingress/local-names/network.ts';
 import { createUsageMetrics } from '#agent/explain/usage/metrics.ts';
 import { NodeVolumes } from '#agent/explain/usage/volumes.ts';
@@ -201,7 +203,8 @@ function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking:
   };
 }
 
-interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'store' | 'usage'> {
+interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'store'> {
+  usage: UsageMeter;
   engines: Engines;
   facts: MachineFacts;
   files: StateFiles;
@@ -227,6 +230,9 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
   const makeRoom = (): Promise<void> => builds.removeIdleCaches();
   const repositories = new Repositories({ ...asking, store, directory: pathsOf(config.data_dir).git, policy: policy.rules, makeRoom });
   const { builds, saved } = await openBuilds(config, parts, pushed, repositories);
+  const history = new HistoryFile(pathsOf(config.data_dir).history, log);
+  const recordHistory = (sidecars: RecorderOptions['sidecars']) =>
+    new HistoryRecorder({ clock: systemClock, log, file: history, usage, sidecars });
   const functions = {
     repositories,
     askLogin: (request: { stack: string; registry: string }) => askLogin(asking, request),
@@ -235,6 +241,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     archives: new Archives(pathsOf(config.data_dir).archives),
     logs,
     usage,
+    history,
     sidecarOf: (service: string) => createSidecarAdmin(adminSocket(config, pathsOf(config.data_dir), service)),
     volumes,
     foreign: drivers.find(({ foreign }) => foreign)?.foreign,
@@ -250,7 +257,17 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules, onOrders });
     const ports = { ...parts, clock: systemClock, random: systemRandom, paths: pathsOf(config.data_dir) };
     const forwarder = new LogForwarder({ ...ports, logs, send: (streams) => sendLogBatch(asking, streams) });
-    return { ...images, api, logs, forwarder, apiPort: api.port, tunnels: api.tunnels, volumes, keepLogs: logs.keep.bind(logs) };
+    return {
+      ...images,
+      api,
+      logs,
+      forwarder,
+      recordHistory,
+      apiPort: api.port,
+      tunnels: api.tunnels,
+      volumes,
+      keepLogs: logs.keep.bind(logs),
+    };
   } catch (error) {
     log.error({ err: error }, 'could not serve the API: people cannot read logs or use other functions here');
     logs.close();

@@ -12,7 +12,7 @@ import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { residentMiB, spentMs } from '#bench/harness/processes.ts';
-import { type Figure, printTable, round } from '#bench/harness/report.ts';
+import { type Figure, median, printTable, round } from '#bench/harness/report.ts';
 import { allowSwarm } from '#bench/harness/swarm.ts';
 
 const services = Array.from({ length: 10 }, (_, at) => `app-${at}`);
@@ -44,6 +44,34 @@ export async function idleMachine(): Promise<Figure[]> {
       { name: 'CPU of an idle machine', unit: 'ms/s', ...both(cpuOf), compared: 'ratio' },
       { name: 'memory of an idle machine', unit: 'MiB', ...both(memoryOf), compared: 'ratio' },
     ];
+  } finally {
+    await cluster.stop();
+  }
+}
+
+/**
+ * Measures what the history adds to the same idle machine. The agent records at the end of each minute, so this is the processor time of
+ * all programs in those seconds, less that of as many usual seconds.
+ */
+export async function historyOnMachine(): Promise<Figure[]> {
+  const cluster = await installCluster({ name: 'bench-history', machines: [{ roles: 'ingress' }] });
+  try {
+    await startOurs(cluster);
+    await sleep(settleMs);
+    const minutes: { addedMs: number; totalMs: number }[] = [];
+    // A period of the probes, with the end of a minute in its first second.
+    const periodS = 5;
+    await sleep(60_000 - ((Date.now() + 1000) % 60_000));
+    while (minutes.length < 3) {
+      const periods: number[] = [];
+      while (periods.length < 60 / periodS) {
+        const seconds = periodS - (((Date.now() + 1500) / 1000) % periodS) + 0.5;
+        periods.push(cpuOf(await costsOf(cluster.first, seconds)) * seconds);
+      }
+      minutes.push({ addedMs: (periods[0] ?? 0) - median(periods.slice(1)), totalMs: periods.reduce((sum, ms) => sum + ms) });
+    }
+    const [value = 0, peerValue = 0] = (['addedMs', 'totalMs'] as const).map((name) => median(minutes.map((one) => one[name])) / 60);
+    return [{ name: 'CPU for history', unit: 'ms/s', value, peer: 'idle machine', peerValue, compared: 'ratio', target: { at_most: 0.1 } }];
   } finally {
     await cluster.stop();
   }

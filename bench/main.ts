@@ -8,7 +8,7 @@ import { databaseFailover } from './database-failover.ts';
 import { failover } from './failover.ts';
 import { floatingAddress } from './floating-address.ts';
 import { idle } from './idle.ts';
-import { idleMachine, replicasOnMachine } from './idle-machine.ts';
+import { historyOnMachine, idleMachine, replicasOnMachine } from './idle-machine.ts';
 import { identity } from './certificates/identity.ts';
 import { install } from './install.ts';
 import { localCalls } from './calls/local.ts';
@@ -36,6 +36,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   idle,
   install,
   'idle-machine': idleMachine,
+  history: historyOnMachine,
   replicas: replicasOnMachine,
   convergence: () => convergence(values.trace),
   failover,

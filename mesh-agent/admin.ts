@@ -6,6 +6,7 @@ import type { Launch } from '#platform/ports.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { type CallCount, sumOfCalls } from '#plan/explain/usage/error-rates.ts';
+import type { CountedRequests } from '#plan/explain/usage/requests.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { closeServer } from '#platform/net/health-server.ts';
 import { listenAtPath } from './io/listen.ts';
@@ -55,6 +56,8 @@ export interface AdminAnswers {
   policies(service: string): Later<PoliciesView>;
   /** Handshakes refused since the last call, grouped and counted. */
   takeRefusals(): Later<Refusal[]>;
+  /** Requests to services and routes since the last call. */
+  takeRequests(): Later<CountedRequests[]>;
   /** Returns the services that called those of this node within a day. */
   seenCalls(): Later<CallView[]>;
   reload(): Promise<ServedService[]>;
@@ -88,6 +91,7 @@ const routes = new Map<string, Route>([
   ['GET /policies', (answers, service) => answers.policies(service)],
   ['GET /calls', (answers) => answers.seenCalls()],
   ['POST /refusals', (answers) => answers.takeRefusals()],
+  ['POST /requests', (answers) => answers.takeRequests()],
   ['POST /reload', (answers) => answers.reload()],
   [
     'POST /successor',

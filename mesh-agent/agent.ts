@@ -18,6 +18,8 @@ import { readIdentity } from './config/identity.ts';
 import { Clients } from '#mesh-agent/io/client-shares.ts';
 import { listeningAt, reclaimPaths } from './io/listen.ts';
 import { RecentCalls } from './telemetry/recent-calls.ts';
+import { RequestHistory } from './telemetry/request-history.ts';
+import type { CountedRequests } from '#plan/explain/usage/requests.ts';
 import { MeshService, type ServicePorts } from './service.ts';
 import { AddressTable } from './names/address-table.ts';
 import type { Caller } from './names/callers.ts';
@@ -68,6 +70,7 @@ export class MeshAgent implements Serving {
   readonly #storeEndpoints = new Map<string, readonly string[]>();
   readonly #refusals = new Refusals();
   readonly #recentCalls = new RecentCalls();
+  readonly #requests: RequestHistory;
   readonly #names: Names | undefined;
   #problems = new Map<string, string>();
   /** Services whose latest configuration is not fully applied. */
@@ -84,6 +87,7 @@ export class MeshAgent implements Serving {
 
   constructor(options: MeshAgentOptions) {
     this.#options = options;
+    this.#requests = new RequestHistory(options.clock);
     this.#source = new ConfigSource(options.config);
     this.clients = new Clients(options.limits, options.clock);
     this.#names = options.names && new Names(options.names, options);
@@ -191,6 +195,10 @@ export class MeshAgent implements Serving {
 
   takeRefusals(): Refusal[] {
     return this.#refusals.take();
+  }
+
+  takeRequests(): CountedRequests[] {
+    return this.#requests.take();
   }
 
   seenCalls(): CallView[] {
@@ -333,6 +341,7 @@ export class MeshAgent implements Serving {
       addresses,
       refusals: this.#refusals,
       recentCalls: this.#recentCalls,
+      requests: this.#requests,
     });
     this.#services.set(config.name, service);
     return service;

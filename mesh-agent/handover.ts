@@ -5,6 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import type { Clock, Launch } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CallView, ConnectionView } from '#model/network/sidecar-view.ts';
+import type { CountedRequests } from '#plan/explain/usage/requests.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { latestCalls } from '#plan/network/policies/seen-calls.ts';
 import { type AdminAnswers, countedTogether, type InboundCount, type ServedService } from './admin.ts';
@@ -114,6 +115,11 @@ export class Handover implements AdminAnswers {
     return [...(await this.#serving.takeRefusals()), ...((await before) ?? [])];
   }
 
+  async takeRequests(): Promise<CountedRequests[]> {
+    const before = askPrevious<CountedRequests[]>('takeRequests');
+    return [...(await this.#serving.takeRequests()), ...((await before) ?? [])];
+  }
+
   async seenCalls(): Promise<CallView[]> {
     const before = askPrevious<CallView[]>('seenCalls');
     return latestCalls([...(await this.#serving.seenCalls()), ...((await before) ?? this.#seenBefore)]);
@@ -148,6 +154,7 @@ export class Handover implements AdminAnswers {
         connections: (service: string, instance: string | undefined) => this.connections(service, instance),
         live: (service: string) => this.live(service),
         takeRefusals: () => this.takeRefusals(),
+        takeRequests: () => this.takeRequests(),
         seenCalls: () => this.seenCalls(),
         takeOver: async (next: ServedService[]) => {
           const missing = missingIn(next, await this.#serving.services());

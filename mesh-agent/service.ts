@@ -37,6 +37,7 @@ import type { Client, Clients } from '#mesh-agent/io/client-shares.ts';
 import type { Limits } from './io/limits.ts';
 import type { MeshMetrics } from './telemetry/metrics.ts';
 import type { RecentCalls } from './telemetry/recent-calls.ts';
+import type { RequestHistory } from './telemetry/request-history.ts';
 import type { AddressTable, StackNames } from './names/address-table.ts';
 import type { NamesOfCaller } from './names/dns-server.ts';
 import { Outbound } from './outbound/listener.ts';
@@ -53,6 +54,7 @@ export interface ServicePorts extends BasePorts {
   metrics: MeshMetrics;
   refusals: Refusals;
   recentCalls: RecentCalls;
+  requests: RequestHistory;
   accessLog: AccessLogMode;
   takesOver?: boolean;
 }
@@ -123,8 +125,9 @@ export class MeshService {
     const shared = { ...ports, service: config.name, clusterId, log: this.#log };
     this.#calls = new Calls({ ...shared, environment, nodeId, identity: () => this.#identity, settings, ownHosts: () => this.#ownHosts() });
     const stackNames = (): StackNames | Promise<StackNames> => this.#currentNames() ?? this.#loadedNames();
+    const stackOf = (target: string): string | undefined => ports.discovery.target(target)?.stack;
     const outboundOf = (client: Client): Outbound =>
-      new Outbound({ ...shared, stackNames, client, calls: this.#calls, accessLog: this.#accessLog });
+      new Outbound({ ...shared, stackNames, stackOf, client, calls: this.#calls, accessLog: this.#accessLog });
     this.#outbound = outboundOf(this.#client);
     this.#streams = new Streams({ ...shared, outboundFor: (route) => outboundOf(ports.clients.of(`${config.name} ${route}`)) });
     this.#subscription = ports.discovery.onChange((service) => this.#discovered(service));

@@ -7,6 +7,7 @@ import { AggregatorRegistry, type Registry } from 'prom-client';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
+import type { CountedRequests } from '#plan/explain/usage/requests.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { countedTogether, type InboundCount, type ServedService } from './admin.ts';
 import type { MeshAgent } from './agent.ts';
@@ -24,6 +25,7 @@ export function serveParent(agent: MeshAgent, registry: Registry): { orphaned: P
     endpoints: (service: string) => agent.endpoints(service),
     policies: (service: string) => agent.policies(service),
     takeRefusals: () => agent.takeRefusals(),
+    takeRequests: () => agent.takeRequests(),
     seenCalls: () => agent.seenCalls(),
     reload: () => agent.reload(),
     unready: () => agent.unready(),
@@ -89,6 +91,10 @@ export class Workers implements Serving {
 
   async takeRefusals(): Promise<Refusal[]> {
     return (await this.#ask<Refusal[]>('takeRefusals')).flat();
+  }
+
+  async takeRequests(): Promise<CountedRequests[]> {
+    return (await this.#ask<CountedRequests[]>('takeRequests')).flat();
   }
 
   async seenCalls(): Promise<CallView[]> {

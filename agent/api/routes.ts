@@ -35,7 +35,7 @@ import { answerImages, type ImageSource } from './images.ts';
 import { answerGone, answerLogs } from './logs.ts';
 import { answerPaths, answerSystem, type MachineSource } from './machine.ts';
 import type { Tunnels } from './tunnels.ts';
-import { answerCalls, answerUsage, type UsageSource } from './usage.ts';
+import { answerCalls, answerHistory, answerUsage, type UsageSource } from './usage.ts';
 import { answerDeletion, answerExternalNetworks, answerFound, answerVolumes, type VolumeSource } from './volumes.ts';
 
 export interface RouteOptions extends ArchiveSink, BuildSource, ImageSource, MachineSource, UsageSource, VolumeSource {
@@ -83,7 +83,7 @@ export async function createRoutes(options: RouteOptions, tunnels: Tunnels, admi
   route('GET', '/v1/git/:stack?', parseGitPath, (_client, { stack }, request) => answerGit(options, stack, request));
   route('GET', '/v1/builds/:stack', parseBuildsPath, (_client, stack, request) => answerBuilds(options, stack, request));
   route('GET', usagePath, exactly(usagePath), (_client, _path, _, response) => answerUsage(options, response));
-  route('GET', `${usagePath}/:service`, parseHistoryPath, (_client, name, _, response) => answerUsage(options, response, name));
+  route('GET', `${usagePath}/history`, parseHistoryPath, (_client, query, _, response) => answerHistory(options, response, query));
   route('GET', `${usagePath}/:service/calls`, parseCallsPath, (_client, name, _, response) => answerCalls(options, response, name));
   route('GET', systemPath, exactly(systemPath), (_client, _path, _, response) => answerSystem(options, response));
   route('GET', '/v1/network', parseNetworkPath, (_client, peers, _, response) => answerPaths(options, peers, response));

@@ -3,22 +3,31 @@ import type { ServerResponse } from 'node:http';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { refuse } from '#api/clients/gate.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
-import type { SidecarAdmin } from '#platform/ports.ts';
-import type { History } from '#plan/explain/usage/history.ts';
+import type { Log, SidecarAdmin } from '#platform/ports.ts';
+import { type HistoryQuery, linesOfHistory, type NodeHistory } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 
 export interface UsageSource {
-  usage: { load(): Promise<NodeLoad>; history(service: string): Promise<History> };
+  usage: { load(): Promise<NodeLoad> };
+  history: { read(query: HistoryQuery): Promise<NodeHistory> };
   sidecarOf: (service: string) => Pick<SidecarAdmin, 'countedCalls' | 'services'>;
   policy: () => NodePolicy;
+  log: Log;
 }
 
-/** Sends the current usage, or the history of `service` if that is given. */
-export function answerUsage(source: UsageSource, response: ServerResponse, service?: string): Promise<void> {
-  const { usage } = source;
-  return answerLines(source, response, async () => [
-    service === undefined ? await usage.load() : { history: await usage.history(service) },
-  ]);
+/** Sends the current usage. */
+export function answerUsage(source: UsageSource, response: ServerResponse): Promise<void> {
+  return answerLines(source, response, async () => [await source.usage.load()]);
+}
+
+/** Sends the usage, restarts and requests of a range of time; no line if the file can't be read. */
+export function answerHistory(source: UsageSource, response: ServerResponse, query: HistoryQuery): Promise<void> {
+  return answerLines(source, response, () =>
+    source.history.read(query).then(linesOfHistory, (thrown: unknown) => {
+      source.log.warn({ err: thrown }, 'could not read the history of usage');
+      return [];
+    }),
+  );
 }
 
 /** Sends the recent calls of each instance of a service. An instance whose sidecar does not answer is left out. */

@@ -175,6 +175,8 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.dependencies,
     interfaces.tunnels,
     interfaces.usage,
+    // After `usage`, which learns the instances first.
+    interfaces.recordHistory?.(sidecars),
     interfaces.volumes,
     outputs,
     named.actions,

@@ -1,5 +1,7 @@
 // What the agent's loop is built from.
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
+import type { Part } from '#agent/core/part.ts';
+import type { RecorderOptions } from '#agent/explain/usage/recorder.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import type { OrderHandlers, OrderTools } from '#agent/volumes/orders/handler.ts';
 import type { ImageTransfers } from '#agent/images/transfers.ts';
@@ -10,5 +12,7 @@ export interface LoopInterfaces extends AgentInterfaces {
   openHandlers?: (tools: OrderTools) => OrderHandlers;
   /** Absent without a controller, which writes each push to the audit. */
   pushed?: Pick<PushedImages, 'ids' | 'part'>;
+  /** Creates the part that records the history. Absent without the API, through which users read it. */
+  recordHistory?: (sidecars: RecorderOptions['sidecars']) => Part;
   transfers?: Pick<ImageTransfers, 'fetch'> | undefined;
 }

@@ -7,7 +7,8 @@ const refuse = (): Promise<never> => Promise.reject(new Error('not part of this 
 
 export const noFunctions = {
   logs: { read: () => Promise.resolve(undefined), gone: () => Promise.resolve([]) },
-  usage: { load: refuse, history: refuse },
+  usage: { load: refuse },
+  history: { read: refuse },
   addressesOf: () => Promise.resolve([]),
   sidecarOf: (): never => {
     throw new Error('not part of this test');

@@ -1,7 +1,7 @@
 // Which service may call which: refusals in the form of each protocol, also on open connections, through real sockets and mTLS.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { request as requestHttp1 } from 'node:http';
+import { type IncomingMessage, request as requestHttp1 } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
 import { after, afterEach, before, describe, it } from 'node:test';
@@ -265,4 +265,19 @@ it('the sidecar remembers the callers of a day, and marks those that it refused'
   assert.ok(calls.includes('front → grpc') && calls.includes('* → http1'), calls.join());
   assert.ok(!calls.includes('ingress → grpc'));
   assert.equal(new Set(calls).size, calls.length);
+});
+
+it('the history counts requests once, but no connections and no refused calls, and only Caddy can name a route', async () => {
+  await access('other', 'http1', 'deny');
+  await becomes('http1', 'other', refusals.http1);
+  mesh.agent.takeRequests();
+  for (const protocol of ['http2', 'grpc', 'tcp'] as const) await call(protocol, 'front');
+  for (const source of ['front', 'other', 'ingress']) {
+    const headers = { host: 'http1', 'x-photoncloud-route': `of-${source}` };
+    const sent = requestHttp1({ host: '127.0.0.1', port: ports.get(source), method: 'POST', path: '/sized', headers, agent: false });
+    const [response] = (await once(sent.end(request), 'response')) as [IncomingMessage];
+    await once(response.resume(), 'end');
+  }
+  const counted = mesh.agent.takeRequests().map(({ route, service, sums }) => `${service} ${route} ${sums.requests}`);
+  assert.deepEqual([counted, mesh.agent.takeRequests()], [['http2  1', 'grpc  1', 'http1  1', 'http1 of-ingress 1'], []]);
 });

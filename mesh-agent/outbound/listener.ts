@@ -7,6 +7,10 @@ import type { Duplex } from 'node:stream';
 import { Field } from '#http2/field.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { CalledPort } from '#model/core/address.ts';
+import { routeHeader } from '#model/ingress/route-options.ts';
+import { reservedService } from '#model/network/rules.ts';
+import { countsAsError } from '#plan/explain/usage/error-rates.ts';
+import { countsForService } from '#plan/explain/usage/requests.ts';
 import type { BasePorts } from '#platform/ports.ts';
 import type { AccessLog, FinishedCall } from '#mesh-agent/telemetry/access-log.ts';
 import type { Calls, Carried } from './router.ts';
@@ -22,6 +26,7 @@ import { requestHead } from '#mesh-agent/http2/relay.ts';
 import type { Http2Request } from '#mesh-agent/http2/request.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
+import type { RequestHistory } from '#mesh-agent/telemetry/request-history.ts';
 import type { StackNames } from '#mesh-agent/names/address-table.ts';
 import { connectTarget, type Destination, destinationOf } from './destination.ts';
 import type { HostScope } from '#mesh-agent/names/host-names.ts';
@@ -34,11 +39,13 @@ export interface OutboundOptions extends BasePorts {
   clusterId: string;
   /** Host names that only the service's own stack knows. Throws CallFailure if they are not loaded yet. */
   stackNames: () => StackNames | Promise<StackNames>;
+  stackOf: (target: string) => string | undefined;
   /** The service's own app. */
   client: Client;
   calls: Calls;
   limits: Limits;
   metrics: MeshMetrics;
+  requests: RequestHistory;
   accessLog: AccessLog;
 }
 
@@ -47,8 +54,8 @@ type Ended = Pick<FinishedCall, 'instance' | 'transport' | 'status' | 'code'> & 
 
 type Opened = Awaited<ReturnType<Calls['open']>>;
 
-/** An open call. */
-type Call = Pick<FinishedCall, 'protocol' | 'method' | 'path' | 'target' | 'traceparent'> & { startedAt: number };
+/** An open call. Only a request has a `route`. */
+type Call = Pick<FinishedCall, 'protocol' | 'method' | 'path' | 'target' | 'traceparent'> & { startedAt: number; route?: string };
 
 /** Callers with long HTTP/2 connections reconnect spread over this time. */
 const leaveSpreadMs = 5000;
@@ -196,6 +203,7 @@ export class Outbound {
       path: request.target,
       traceparent,
       startedAt: this.#options.clock.monotonic(),
+      route: this.#routeOf(request.fields),
     };
     await this.#logged(call, async () => {
       if (request.method === 'CONNECT') {
@@ -217,7 +225,15 @@ export class Outbound {
     const traceparent = request.get(traceField) ?? beginTrace();
     const method = request.get(':method');
     const startedAt = this.#options.clock.monotonic();
-    const call: Call = { protocol: 'http2', target: fixed ?? '', method, path: request.target, traceparent, startedAt };
+    const call: Call = {
+      protocol: 'http2',
+      target: fixed ?? '',
+      method,
+      path: request.target,
+      traceparent,
+      startedAt,
+      route: this.#routeOf(request),
+    };
     await this.#logged(call, async () => {
       if (call.method === 'CONNECT') throw new CallFailure('bad_request', 'CONNECT is supported over HTTP/1 only');
       const destination = fixed === undefined ? destinationOf({ target: request.target, fields: request }, await this.#scope()) : undefined;
@@ -226,6 +242,11 @@ export class Outbound {
       const head = requestHead(request.head, destination?.host ?? request.get('host') ?? call.target, begun);
       return this.#answered(call, await this.#options.calls.relay(call.target, request, head));
     });
+  }
+
+  /** Returns the id of the route of a request from Caddy; empty for the request of an app, whatever it sends. */
+  #routeOf(fields: { get(name: string): string | undefined }): string {
+    return this.#options.service === reservedService ? (fields.get(routeHeader)?.slice(0, 32) ?? '') : '';
   }
 
   /** Sets the target of a call, first by its service, so that the log names even an unknown one. */
@@ -283,7 +304,14 @@ export class Outbound {
   #answered(call: Call, { result, instanceId, transport }: Carried): void {
     const isWhole = result.end === 'answered';
     const ended = { status: isWhole ? result.status : undefined, code: isWhole ? result.code : `cut_by_${result.by}` };
+    this.#count(call, isWhole ? result.code : undefined, countsAsError(result), result.headMs);
     this.#finished(call, { instance: instanceId, transport, ...ended, headMs: result.headMs });
+  }
+
+  /** Counts a request for the history. Of a route, each failure counts: its clients see it. */
+  #count({ route, target }: Call, code: string | undefined, isError: boolean, headMs?: number): void {
+    const { requests, stackOf } = this.#options;
+    if (route !== undefined && (route !== '' || countsForService(code))) requests.note({ target, route, isError, headMs }, stackOf);
   }
 
   /** Records and rethrows an error of `run`. */
@@ -296,6 +324,7 @@ export class Outbound {
       // An unknown name comes from the app, and must not become a metric label.
       const isKnown = failure.code !== 'unknown_service' && failure.code !== 'bad_request';
       const ended = { instance: undefined, transport: undefined, status: failure.status, code: failure.code, headMs: undefined };
+      if (isKnown) this.#count(call, failure.code, true);
       this.#finished(call, ended, isKnown ? call.target : '');
       throw failure;
     }
@@ -306,7 +335,7 @@ export class Outbound {
     const { status, code, headMs, ...rest } = ended;
     metrics.calls.note(source, label, ended.transport ?? 'none', code ?? status ?? 'done', headMs);
     if (!accessLog.wants(status, code)) return;
-    const { startedAt, ...asked } = call;
+    const { startedAt, route: _route, ...asked } = call;
     accessLog.note({ side: 'outbound', source, ...asked, ...rest, status, code, durationMs: clock.monotonic() - startedAt });
   }
 }

@@ -15,7 +15,6 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { presentedLeaf } from '#pki/verify.ts';
 import { type InstanceCalls, parseCallCount } from '#plan/explain/usage/error-rates.ts';
-import { type History, parseHistory } from '#plan/explain/usage/history.ts';
 import { type NodeLoad, parseNodeLoad } from '#plan/explain/usage/usage.ts';
 import { type NodeVolume, parseNodeVolume } from '#plan/volumes/report.ts';
 import { type GoneInstance, type LogItem, plainText } from './agent-protocol.ts';
@@ -68,11 +67,6 @@ export async function* readGone(request: AgentRequest): AsyncGenerator<GoneInsta
 /** Yields the usage of a node and its instances. Throws as `readLines`. */
 export async function* readUsage(request: AgentRequest): AsyncGenerator<NodeLoad> {
   for await (const lines of readLines(request)) yield* lines.map(parseNodeLoad);
-}
-
-/** Yields the usage of a service in the last hour. Throws as `readLines`. */
-export async function* readHistory(request: AgentRequest): AsyncGenerator<History> {
-  for await (const lines of readLines(request)) yield* lines.map(parseHistory);
 }
 
 /** Yields the recent calls of the instances of a service. Throws as `readLines`. */

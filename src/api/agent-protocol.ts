@@ -4,7 +4,7 @@
 // tunnel-protocol.ts defines GET /v1/tunnel, image-protocol.ts GET /v1/images, git-protocol.ts GET /v1/git, and build-protocol.ts
 // GET /v1/builds.
 //   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/explain/usage/usage.ts)
-//   GET /v1/usage/{service} → 200, {history} (src/plan/explain/usage/history.ts)
+//   GET /v1/usage/history?since&until&step&stack&service&route → 200, the lines of a NodeHistory (src/plan/explain/usage/history.ts)
 //   GET /v1/usage/{service}/calls → 200, one InstanceCalls as JSON per line (src/plan/explain/usage/error-rates.ts)
 //   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
@@ -21,6 +21,7 @@
 // node has no output of the instance, or no such volume, 409 if a container uses the volume, 429 over a limit, 503 if the store does not answer.
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { mostPeers } from '#plan/explain/doctor/pairs.ts';
+import { type HistoryQuery, mostPoints, resolutions } from '#plan/explain/usage/history.ts';
 import { type DataQuery, isDataQuery } from '#plan/volumes/outside-writers.ts';
 
 /** One line of an app's output. */
@@ -74,17 +75,23 @@ export const mostGoneNames = 100;
 
 export const usagePath = '/v1/usage';
 
-export function historyPath(service: string): string {
-  return `${usagePath}/${service}`;
+export function historyPath({ sinceMs, stepMs, untilMs, ...series }: HistoryQuery): string {
+  const search = new URLSearchParams({ since: String(sinceMs), until: String(untilMs), step: String(stepMs), ...series });
+  return `${usagePath}/history?${search.toString()}`;
 }
 
-/** Returns the service in a request for its history; undefined for any other URL. */
-export function parseHistoryPath(text: string): string | undefined {
-  return /^\/v1\/usage\/([a-z0-9-]{1,63})$/.exec(text)?.[1];
+/** Parses a request for history; undefined for any other URL, and for an unknown step or too many of them. */
+export function parseHistoryPath(text: string): HistoryQuery | undefined {
+  const search = new URLSearchParams(/^\/v1\/usage\/history\?(.*)$/.exec(text)?.[1]);
+  const numberOf = (name: string): number => Number(/^\d{1,14}$/.exec(search.get(name) ?? '')?.[0]);
+  const query: HistoryQuery = { sinceMs: numberOf('since'), untilMs: numberOf('until'), stepMs: numberOf('step') };
+  for (const name of ['stack', 'service', 'route'] as const) if (search.has(name)) query[name] = search.get(name) ?? '';
+  const { sinceMs, stepMs, untilMs } = query;
+  return resolutions.some((one) => one.stepMs === stepMs) && untilMs - sinceMs <= mostPoints * stepMs ? query : undefined;
 }
 
 export function callsPath(service: string): string {
-  return `${historyPath(service)}/calls`;
+  return `${usagePath}/${service}/calls`;
 }
 
 /** Returns the service in a request for its calls; undefined for any other URL. */

@@ -6,7 +6,7 @@ import type { ServiceInstance } from '#model/core/generated.ts';
 import { type OsFacts, parseOsFacts } from '#plan/reboots/needs-reboot.ts';
 import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
-import type { History } from '#plan/explain/usage/history.ts';
+import { type HistoryQuery, mostPoints, mostSeries, type NodeHistory, parseHistory } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import { type ExternalNetwork, isExternalNetwork } from '#plan/stacks/external-networks.ts';
 import {
@@ -23,7 +23,6 @@ import {
   openChannel,
   readCalls,
   readGone,
-  readHistory,
   readItems,
   readLines,
   readUsage,
@@ -68,6 +67,7 @@ type Instance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
 /** Short, so that a controller can still be asked. */
 const usageAnswerMs = 2000;
+const longestHistory = 4 * 2 ** 20;
 /** The head of a request has a limited size. */
 const sourcesAtOnce = 40;
 
@@ -120,10 +120,20 @@ export class ClusterAgents {
     return load;
   }
 
-  async history(nodeId: string, service: string, signal: AbortSignal): Promise<History> {
-    const ask = (request: AgentRequest) => readHistory({ ...request, answerMs: usageAnswerMs });
-    for await (const history of this.#ask(nodeId, historyPath(service), signal, ask)) return history;
-    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty answer`);
+  async history(nodeId: string, query: HistoryQuery, signal: AbortSignal): Promise<NodeHistory> {
+    const lines: Record<string, unknown>[] = [];
+    let length = 0;
+    for await (const some of this.#ask(nodeId, historyPath(query), signal, (request) =>
+      readLines({ ...request, answerMs: usageAnswerMs }),
+    )) {
+      length += JSON.stringify(some).length;
+      // A hostile node could send lines without end.
+      if (lines.push(...some) > mostPoints + mostSeries + 2 || length > longestHistory)
+        throw new PhotonError('unsupported', 'its agent sent too much history');
+    }
+    const history = parseHistory(lines);
+    if (!history) throw new PhotonError('internal', 'its agent could not read the history; the log of the agent has the reason');
+    return history;
   }
 
   async calls(nodeId: string, service: string, signal: AbortSignal): Promise<InstanceCalls[]> {

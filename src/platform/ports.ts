@@ -10,6 +10,7 @@ import type { FilterView } from '#plan/core/node/network-view.ts';
 import type { ProbeTarget } from '#plan/apps/health/probing.ts';
 import type { RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import type { CallCount } from '#plan/explain/usage/error-rates.ts';
+import type { CountedRequests } from '#plan/explain/usage/requests.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import type { BesideResult, CheckFailure, SecondWriter, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
 
@@ -426,6 +427,8 @@ export interface SidecarAdmin {
   handOver(launch: Launch): Promise<void>;
   /** Handshakes refused since the last call; empty if the sidecar does not answer. */
   takeRefusals(): Promise<Refusal[]>;
+  /** Requests to services and routes since the last call; empty if the sidecar does not answer. */
+  takeRequests(): Promise<CountedRequests[]>;
   /** The recent calls of an instance; undefined if the sidecar does not answer, or has not counted them. */
   countedCalls(service: string, instanceId: string): Promise<CallCount | undefined>;
   /** Which services called those of this node within a day; undefined if the sidecar does not answer. */

@@ -91,21 +91,3 @@ test('series of an instance disappear with it, but not while its engine does not
     [],
   );
 });
-
-test('the history has the last hour of a service, also after its instances have left, and an empty node measures nothing', async () => {
-  const { clock, measured, meter } = simulated();
-  meter.start();
-  await clock.advance(120_000);
-  assert.deepEqual(measured, []);
-  meter.follow({ work: [instance('web-0'), instance('web-1')] });
-  for (let minute = 0; minute < 2; minute++) await clock.advance(60_000);
-  const asked = meter.history('web');
-  await clock.advance(2000);
-  const both = { cpu_millicores: 1000, memory_bytes: 10_000 };
-  assert.deepEqual(await asked, [null, null, { memory_bytes: 10_000 }, both, both]);
-  meter.follow({ work: [] });
-  for (let minute = 0; minute < 59; minute++) await clock.advance(60_000);
-  assert.deepEqual(await meter.history('web'), [both, ...Array.from({ length: 60 }, () => null)]);
-  assert.equal(measured.length, 3);
-  meter.close();
-});

@@ -1,13 +1,10 @@
 // The usage of this node and its instances.
-// Guarantees: measures once a minute while an instance runs, and for readers at most every two seconds. The number of instances and the
-// history are limited.
+// Guarantees: measures only for readers, at most every two seconds. The number of instances is limited.
 import type { Resources } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { continueReading, type InstanceReading, type NodeLoad, nodeLoadBetween, type Sample } from '#plan/explain/usage/usage.ts';
-import { type History, historyStepMs, historySteps, usageByService } from '#plan/explain/usage/history.ts';
-import type { Clock, Timer } from '#platform/ports.ts';
-import { repeat } from '#platform/time/periodic.ts';
+import type { Clock } from '#platform/ports.ts';
 import type { Measure, RunningUnit } from './measure.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 
@@ -31,21 +28,9 @@ export class UsageMeter implements Part {
   #open: Promise<Sample> | undefined;
   #last: Sample | undefined;
   #previous: Sample | undefined;
-  /** By service; the newest last. */
-  readonly #steps: ReadonlyMap<string, Resources>[] = [];
-  #lastStep: Sample | undefined;
-  #timer: Timer | undefined;
 
   constructor(options: UsageMeterOptions) {
     this.#options = options;
-  }
-
-  start(): void {
-    this.#timer = repeat(this.#options.clock, historyStepMs, 'the history of usage', () => this.#addStep());
-  }
-
-  close(): void {
-    this.#timer?.cancel();
   }
 
   /** Measures these instances from now on. */
@@ -70,20 +55,6 @@ export class UsageMeter implements Part {
       if (previous && last.atMs - previous.atMs <= longestMs) return nodeLoadBetween(previous, last, this.#options.resources);
       await this.#options.clock.sleep(everyMs);
     }
-  }
-
-  /** Takes as long as `load` if the service runs here. */
-  async history(service: string): Promise<History> {
-    const runs = [...this.#running.values()].some((one) => one.service === service);
-    const now = runs ? usageByService(await this.load()) : undefined;
-    return [...this.#steps, now].map((step) => step?.get(service) ?? null);
-  }
-
-  async #addStep(): Promise<void> {
-    const sample = this.#running.size > 0 ? await this.sample() : undefined;
-    this.#steps.push(sample ? usageByService(nodeLoadBetween(this.#lastStep ?? sample, sample, {})) : new Map());
-    if (this.#steps.length > historySteps) this.#steps.shift();
-    this.#lastStep = sample;
   }
 
   async #measure(): Promise<Sample> {

@@ -6,6 +6,7 @@ import type { StateFiles } from '#platform/system/state-files.ts';
 import { parseSavedConfig, type SidecarConfig, type SidecarFile } from '#plan/core/node/sidecar-config.ts';
 import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#platform/ports.ts';
 import { parseCallCount } from '#plan/explain/usage/error-rates.ts';
+import { parseRequests } from '#plan/explain/usage/history.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -340,6 +341,7 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
     countedCalls: async (service, instanceId) => parseCallCount(await countsOf(service, instanceId)),
     services: () => listOf('GET', '/services', servedBy),
     takeRefusals: async () => (await listOf('POST', '/refusals', checkedRefusal)) ?? [],
+    takeRequests: async () => ((await listOf('POST', '/requests', parseRequests)) ?? []).filter((one) => one !== undefined),
     seenCalls: () => listOf('GET', '/calls', checkedCall),
     async handOver(launch) {
       try {

@@ -33,6 +33,7 @@ export function createSimulatedSidecarAdmin(host: SimulatedMachine, life: Life, 
     },
     takeRefusals: async () => (await ask(() => host.refusals.splice(0))) ?? [],
     countedCalls: () => ask(() => ({ calls: 0, failed: 0 })),
+    takeRequests: async () => [],
     seenCalls: () => ask(() => [...host.calls]),
   };
 }

@@ -194,10 +194,20 @@ const agents: Row[] = [
   ],
   [`GET ${node}/usage`, 'relayUsage', 'The usage of a node and its instances.', answer('The usage.', object)],
   [
-    `GET ${node}/usage/{service}`,
+    `GET ${node}/usage/history`,
     'relayUsageHistory',
-    'The usage of a service on a node in the last hour.',
-    answer('The history.', object),
+    'The usage, restarts and requests that a node has recorded.',
+    lines('The step, then the sums of one step or of one series'),
+    {
+      parameters: [
+        { ...query('since', 'In milliseconds since 1970.', count), required: true },
+        { ...query('until', 'In milliseconds since 1970, at most 750 steps later.', count), required: true },
+        { ...query('step', 'In milliseconds: a minute, ten minutes or an hour.', count), required: true },
+        query('stack', 'Only this stack; empty for services without one.'),
+        query('service', 'Only this service; empty for the node itself.'),
+        query('route', 'Only this host name with its path.'),
+      ],
+    },
   ],
   [`GET ${node}/volumes`, 'relayVolumes', 'The volumes of a node.', lines('One volume')],
   [`DELETE ${node}/volumes/{volume}`, 'relayVolumeDeletion', 'Deletes a volume with its data.', { 200: { description: 'It is deleted.' } }],

@@ -45,7 +45,13 @@ type Asker = Pick<Caller, 'person' | 'signal'>;
 function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (path === usagePath) return { function: 'usage', isFiltered };
   if (path === systemPath || parseNetworkPath(path)) return { function: 'usage' };
-  const measured = parseHistoryPath(path) ?? parseCallsPath(path);
+  const history = parseHistoryPath(path);
+  // Each series has the stack of its time: another stack may have a service of the same name now.
+  if (history)
+    return history.stack
+      ? { function: 'usage', stack: history.stack }
+      : { function: 'usage', isFiltered: isFiltered && history.stack === undefined };
+  const measured = parseCallsPath(path);
   if (measured !== undefined) return { function: 'usage', service: measured };
   if (parseDataPath(path) || path === externalNetworksPath) return { function: 'data' };
   const stack = parseProjectPath(path) ?? parseTraefikPath(path);
@@ -113,12 +119,20 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
       const load = await agents.usage(...given);
       return { ...load, instances: await shown(load.instances, ({ service }) => ({ function: 'usage', service })) };
     },
+    history: async (...given) => {
+      const history = await agents.history(...given);
+      const series = await shown(history.series, ({ service, stack }) => ({
+        function: 'usage',
+        stack: stack || undefined,
+        isFiltered: !service,
+      }));
+      return { ...history, series };
+    },
     findData: (...given) => agents.findData(...given),
     findContainers: (...given) => agents.findContainers(...given),
     hasProject: (...given) => agents.hasProject(...given),
     externalNetworks: (...given) => agents.externalNetworks(...given),
     traefikNetworks: (...given) => agents.traefikNetworks(...given),
-    history: (...given) => agents.history(...given),
     calls: (...given) => agents.calls(...given),
     system: (...given) => agents.system(...given),
     tryPaths: (...given) => agents.tryPaths(...given),

@@ -108,10 +108,8 @@ test('a pasted compose file shows its findings and its host access, and deploys 
   await checkAccessible(page);
 });
 
-test('a service shows its usage, and a terminal runs commands in its container', async () => {
+test('a terminal runs commands in the container of a service', async () => {
   await visit('/services/shop-web');
-  await page.getByRole('img', { name: /^Memory of the last hour. Peak/ }).waitFor();
-  await checkAccessible(page);
   await page.getByRole('link', { name: 'Terminal' }).click();
   await page.getByLabel('Shell').selectOption('true');
   await button('Open a terminal').click();

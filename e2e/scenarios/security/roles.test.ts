@@ -5,7 +5,7 @@ import { type ClientHttp2Session, connect } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import { after, before, test, type TestContext } from 'node:test';
 import { WebSocket } from 'ws';
-import { dataPath, relayPath } from '#api/agent-protocol.ts';
+import { dataPath, historyPath, relayPath } from '#api/agent-protocol.ts';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
@@ -22,6 +22,7 @@ let api: TestApi;
 let agent: AgentApi;
 const deletions: string[] = [];
 const instanceOf = (service: string): string => `${service}-0-abcdef`;
+const historyOf = (series: object): string => relayPath('n', historyPath({ sinceMs: 0, untilMs: 1, stepMs: 60_000, ...series }));
 const archiveOf = (volume: string): string => `/v1/nodes/n/volumes/${volume}/${'a'.repeat(64)}?bytes=1`;
 
 before(async () => {
@@ -30,6 +31,7 @@ before(async () => {
   const { certPem, fingerprintSha256, notAfter } = selfSigned('n', { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
   const services = ['shop-web', 'shop-host', 'blog-web'];
   const instances = services.map((service) => ({ service, instance_id: instanceOf(service), resources: {} }));
+  const series = services.map((service) => ({ stack: service.slice(0, 4), service, route: '', sums: { restarts: 1 } }));
   agent = await openAgentApi({
     ...api,
     ...noFunctions,
@@ -44,7 +46,8 @@ before(async () => {
       gone: async (name) =>
         instances.filter((one) => one.instance_id === name).map((one) => ({ ...one, started_at: timestamp(0), ended_at: timestamp(0) })),
     },
-    usage: { load: async () => ({ resources: {}, disks: [], instances }), history: async () => [] },
+    usage: { load: async () => ({ resources: {}, disks: [], instances }) },
+    history: { read: async ({ stepMs }) => ({ stepMs, points: [], series }) },
     addressesOf: async () => [],
     sidecarOf: () => ({ services: async () => [], countedCalls: async () => undefined }),
     images: { ...noFunctions.images, keep: async () => true },
@@ -179,7 +182,9 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
     '/v1/nodes/n/logs?name=shop-web': { role: 'viewer', stacks: [] },
     '/v1/nodes/n/logs/-/agent': { role: 'operator', stacks: [] },
     '/v1/nodes/n/usage': { role: 'viewer', stacks: [] },
-    '/v1/nodes/n/usage/shop-web': { role: 'viewer', stacks: ownStack },
+    [historyOf({ stack: 'shop', service: 'shop-web' })]: { role: 'viewer', stacks: ownStack },
+    [historyOf({ service: 'shop-web' })]: { role: 'viewer', stacks: [] },
+    [historyOf({ stack: '' })]: { role: 'viewer', stacks: [] },
     '/v1/nodes/n/usage/shop-web/calls': { role: 'viewer', stacks: ownStack },
     '/v1/nodes/n/data/shop': { role: 'deployer', stacks: ownStack },
     [relayPath('n', dataPath({ sources: ['shop_data'], projects: ['shop'], directory: '/' }))]: { role: 'operator', stacks: [] },
@@ -245,6 +250,7 @@ test('a token for a stack opens websockets only to that stack, and gets only its
     text(await api.send(operationPath(name), { method: 'POST', body: input, headers: { ...headers, accept: 'application/x-ndjson' } }));
   for (const [name, input] of [
     ['listUsage', { subject: 'instances' }],
+    ['usageHistory', { subject: 'services' }],
     ['listVolumes', {}],
     ['listStacks', {}],
   ] as const) {
@@ -252,6 +258,7 @@ test('a token for a stack opens websockets only to that stack, and gets only its
     assert.match(answer, /shop/, name);
     assert.doesNotMatch(answer, /blog/, name);
   }
+  assert.doesNotMatch(await answerOf('usageHistory', { subject: 'services', stack: 'blog' }), /restarts/);
   const outputOf = (service: string) => answerOf('readLogs', { subjects: [instanceOf(service)] });
   assert.match(await outputOf('shop-web'), /output of shop-web/);
   assert.doesNotMatch(await outputOf('blog-web'), /output of blog-web/);

@@ -23,8 +23,8 @@ export function EventsPage() {
   );
 }
 
-/** `subject`: such as `service/web`, `stack/shop` or `node/node-1`. */
-export function History({ subject }: { subject?: string }) {
+/** `subject`: such as `service/web`, `stack/shop` or `node/node-1`. `children` show more of the same time. */
+export function History({ subject, children }: { subject?: string; children?: ReactNode }) {
   const [range] = useTimeRange('24h');
   const [search, setSearch] = useSearchParams();
   const notable = !search.has('routine');
@@ -37,6 +37,7 @@ export function History({ subject }: { subject?: string }) {
   return (
     <>
       <TimeRangePicker fallback="24h" />
+      {children}
       <Section title="Past problems" note={problems.data?.length || undefined}>
         <Loaded query={problems}>
           {(found) => (

@@ -13,6 +13,7 @@ import { Peers } from './peers.tsx';
 import { RebalanceProgress, StartRebalance } from './rebalance.tsx';
 import { RebootNode, SystemState } from './reboot.tsx';
 import { InstanceStatus, NodeStatus } from './subjects.tsx';
+import { UsageHistory } from './usage/index.tsx';
 
 type NodeRecord = RecordOf<'node'>;
 type Usage = ResultOf<'listUsage'>[number];
@@ -157,7 +158,9 @@ function NodeDetails({ node }: { node: NodeRecord }) {
         <Loaded query={usage}>{([own]) => (own ? <Gauges usage={own} /> : <Empty title="Its agent reports no usage now" />)}</Loaded>
       </Section>
       <Instances node={id} />
-      <History subject={`node/${id}`} />
+      <History subject={`node/${id}`}>
+        <UsageHistory kind="node" name={id} />
+      </History>
     </>
   );
 }

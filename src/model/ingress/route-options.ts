@@ -22,6 +22,8 @@ export type RouteOptions = Pick<TableRoute, (typeof names)[number]>;
 
 /** Caddy sets it for the sidecar on requests of a route with `sticky`. */
 export const stickyHeader = 'x-photoncloud-sticky';
+/** Caddy names the id of the route in it, for the sidecar, which counts the requests of each route. */
+export const routeHeader = 'x-photoncloud-route';
 /** Says why Caddy or a sidecar answered instead of the app, which cannot send this header. */
 export const routeErrorHeader = 'X-Photoncloud-Error';
 /** Its value for a request that matches no route. */

@@ -19,6 +19,7 @@ export function pathsOf(dataDir: string) {
     storePlace: `${dataDir}/state/store-place.json`,
     controllers: `${dataDir}/state/controllers.json`,
     desired: `${dataDir}/state/desired.json`,
+    history: `${dataDir}/state/history.db`,
     outage: `${dataDir}/state/outage.json`,
     hooks: `${dataDir}/state/hooks.json`,
     postStarts: `${dataDir}/state/post-starts.json`,

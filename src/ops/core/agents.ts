@@ -10,7 +10,7 @@ import type { OpContext } from './context.ts';
 import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
-import type { History } from '#plan/explain/usage/history.ts';
+import type { HistoryQuery, NodeHistory } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
 import type { ComposeContainer, DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
@@ -31,8 +31,8 @@ export interface Agents<Channel = unknown> {
   goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]>;
   /** Returns the usage of a node and its instances. */
   usage(nodeId: string, signal: AbortSignal): Promise<NodeLoad>;
-  /** Returns the usage of a service on a node in the last hour. */
-  history(nodeId: string, service: string, signal: AbortSignal): Promise<History>;
+  /** Returns the usage, restarts and requests that a node has recorded. */
+  history(nodeId: string, query: HistoryQuery, signal: AbortSignal): Promise<NodeHistory>;
   /** Returns the recent calls of the instances of a service on a node. */
   calls(nodeId: string, service: string, signal: AbortSignal): Promise<InstanceCalls[]>;
   /** Returns the system and the kernel of a node. */

@@ -1,13 +1,22 @@
 // Reads the usage, as the agents of all nodes report it.
 // Guarantees: a node that does not answer is named, and delays the others by a few seconds at most.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Resources } from '#model/core/generated.ts';
-import { timestamp } from '#model/core/time.ts';
+import { parseTime } from '#ops/access/audit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { checkExists, listKind } from '#ops/store/read.ts';
-import { historyStepMs, historySteps, sumHistories } from '#plan/explain/usage/history.ts';
+import {
+  floorTo,
+  historyMs,
+  type HistoryQuery,
+  type HistorySubject,
+  type MergedHistory,
+  mergeHistories,
+  minuteMs,
+  stepFor,
+} from '#plan/explain/usage/history.ts';
+import type { Series } from '#plan/explain/usage/requests.ts';
 import { type Row, usageRowsOf, type Subject, subjects } from '#plan/explain/usage/rows.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import {
@@ -58,25 +67,57 @@ export function watchUsage(context: AgentsContext, { subject }: { subject: Subje
   return measure(context, { subject }, frameMs);
 }
 
-/** `points`: one for each minute, the last one now. They lack what ran on the `unanswered` nodes. */
-export interface UsageHistory {
-  points: ({ at: string } & Resources)[];
+export interface UsageHistoryQuery {
+  /** What the rows are. */
+  subject: HistorySubject;
+  /** A time, or a duration before now. Default: `1h`. */
+  since?: string | undefined;
+  /** Default: now. */
+  until?: string | undefined;
+  /** Only this stack, also its deleted services. */
+  stack?: string | undefined;
+  service?: string | undefined;
+  /** Only the requests of this host name with its path, such as `example.com/`. */
+  route?: string | undefined;
+  /** Asks only this node. */
+  node?: string | undefined;
+}
+
+/** It lacks what the `unanswered` nodes have recorded. */
+export interface UsageHistory extends MergedHistory {
   unanswered: Unanswered[];
 }
 
 /**
- * Returns the usage of all instances of a service together in the last hour. Throws `not_found`, `invalid_record` and `api_denied`.
+ * Returns the usage, restarts and requests of a range within the last 30 days. The points have figures for a stack, a service, or nodes.
+ * Throws `invalid_argument`, `not_found`, `invalid_record` and `api_denied`.
  * @role viewer for stacks
  */
-export async function usageHistory(context: AgentsContext, input: { service: string }): Promise<UsageHistory> {
-  const { name } = (await readValid(context, 'service', [idOf('service', input.service)])).record;
-  // Also the nodes that its instances have left.
-  const { answers, unanswered } = await askNodes(context, await nodeIdsOf(context), (agents, id, signal) =>
-    agents.history(id, name, signal),
-  );
-  const histories = [...answers.values()];
-  const startMs = context.clock.now() - historySteps * historyStepMs;
-  return { points: sumHistories(histories).map((one, at) => ({ at: timestamp(startMs + at * historyStepMs), ...one })), unanswered };
+export async function usageHistory(context: AgentsContext, input: UsageHistoryQuery): Promise<UsageHistory> {
+  const { node, subject } = input;
+  const range = rangeOf(input, context.clock.now());
+  await checkExists(context);
+  const query = { ...range, ...(subject === 'nodes' ? { service: '' } : await seriesOf(context, input)) };
+  // All of them: instances may have left a node, and the nodes of callers count the requests.
+  const nodes = (await nodeIdsOf(context)).filter((id) => node === undefined || id === node);
+  const { answers, unanswered } = await askNodes(context, nodes, (agents, id, signal) => agents.history(id, query, signal));
+  return { ...mergeHistories(subject, query, answers), unanswered };
+}
+
+function rangeOf({ since = '1h', until }: UsageHistoryQuery, nowMs: number): HistoryQuery {
+  const [firstMs, lastMs] = [parseTime(since, nowMs), until === undefined ? nowMs : parseTime(until, nowMs, '--until')];
+  if (firstMs >= lastMs) throw new PhotonError('invalid_argument', 'the time range is empty: its start is not before its end');
+  // The current minute is not recorded yet.
+  const within = (ms: number): number => Math.round(Math.min(Math.max(ms, nowMs - historyMs, 0), floorTo(nowMs, minuteMs)));
+  const [sinceMs, untilMs] = [within(firstMs), within(lastMs)];
+  return { sinceMs, untilMs, stepMs: stepFor(untilMs - sinceMs) };
+}
+
+async function seriesOf(context: OpContext, { route, service, stack }: UsageHistoryQuery): Promise<Partial<Series>> {
+  const ofRoute = route === undefined ? {} : { route };
+  if (service === undefined) return { ...ofRoute, ...(stack !== undefined && { stack }) };
+  const { record } = await readValid(context, 'service', [idOf('service', service)]);
+  return { ...ofRoute, stack: record.stack ?? '', service: record.name };
 }
 
 /** Asks the nodes at the same time. `answers`: by node. */

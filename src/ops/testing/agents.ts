@@ -13,7 +13,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
-import { type History, usageByService } from '#plan/explain/usage/history.ts';
+import { type HistoryQuery, type NodeHistory, seriesOfMinute } from '#plan/explain/usage/history.ts';
 import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
 import type { ComposeContainer, DataQuery, ForeignData } from '#plan/volumes/outside-writers.ts';
@@ -79,8 +79,11 @@ export class MemoryAgents implements Agents<never> {
     return this.#node(nodeId).load ?? { resources: {}, disks: [], instances: [] };
   }
 
-  async history(nodeId: string, service: string): Promise<History> {
-    return [usageByService(await this.usage(nodeId)).get(service) ?? null];
+  /** The current usage, as the only minute of the range. */
+  async history(nodeId: string, { service, sinceMs, stepMs }: HistoryQuery): Promise<NodeHistory> {
+    const all = seriesOfMinute({ load: await this.usage(nodeId), stacks: new Map(), restarted: [], requests: [], routes: new Map() });
+    const series = all.filter((one) => (service === undefined ? one.service !== '' : one.service === service));
+    return { stepMs, points: [{ atMs: sinceMs, sums: { ...series[0]?.sums, minutes: 1 } }], series };
   }
 
   async calls(nodeId: string): Promise<InstanceCalls[]> {

@@ -1,21 +1,43 @@
-// top [services|nodes|instances]: prints the current usage, as the agents of all nodes report it.
+// top [services|nodes|instances|routes]: prints the current or the past usage, as the agents of all nodes report it.
 import { Argument, type Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { Unanswered } from '#ops/core/agents.ts';
+import type { HistorySubject } from '#plan/explain/usage/history.ts';
 import { type Subject, subjects } from '#plan/explain/usage/rows.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, paint, visible } from '#platform/terminal.ts';
 import { printEvent, printResult } from '#cli/output/result.ts';
-import { renderTop } from './table.ts';
+import { renderPast, renderTop } from './table.ts';
 
 export function addTopCommand(program: Command): void {
   program
     .command('top')
     .description('show the CPU, memory, network and disk usage of services, nodes or instances, the busiest first')
-    .addArgument(new Argument('[subject]', 'what to list').choices(subjects).default('services' as const))
+    .addArgument(new Argument('[subject]', 'what to list').choices([...subjects, 'routes'] as const).default('services' as const))
     .option('--watch', 'draw the table again every two seconds, until interrupted', false)
-    .run((context, subject, { watch }) => (watch ? watchTop(context, subject) : top(context, subject)));
+    .option('--since <time>', 'show averages, restarts and requests from this time on, or of the last duration, such as 12h')
+    .option('--until <time>', 'end that range at this time, or this duration ago')
+    .run((context, subject, { since, until, watch }) => {
+      if (subject !== 'routes' && since === undefined && until === undefined)
+        return watch ? watchTop(context, subject) : top(context, subject);
+      if (watch) throw new PhotonError('invalid_argument', '--watch shows the current usage, which has neither a time range nor routes');
+      if (subject === 'instances')
+        throw new PhotonError('invalid_argument', 'instances have no history', { expected: 'services, nodes or routes' });
+      return pastTop(context, { subject, since, until });
+    });
+}
+
+async function pastTop(
+  context: Context,
+  query: { subject: HistorySubject; since: string | undefined; until: string | undefined },
+): Promise<number> {
+  const { terminal } = context;
+  const { rows, unanswered } = await context.ops.usageHistory(query);
+  if (context.signal.aborted) return exitCodes.interrupted;
+  printResult(context, rows, () => terminal.out(renderPast(query.subject, rows, terminal.colour)));
+  terminal.err(notesOf(terminal, unanswered));
+  return unanswered.length > 0 ? exitCodes.failed : exitCodes.done;
 }
 
 async function top(context: Context, subject: Subject): Promise<number> {

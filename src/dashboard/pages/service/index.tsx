@@ -4,6 +4,7 @@ import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { History } from '#dashboard/pages/events.tsx';
 import { serviceOf, ServiceStatus, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
+import { UsageHistory } from '#dashboard/pages/usage/index.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
 import { Revisions } from './revisions.tsx';
@@ -20,6 +21,7 @@ const hasShell: typeof rollsOut = ({ run }) => run !== undefined && run.unit ===
 const tabs: readonly { path: string; label: string; content: ComponentType<OfService>; isFor?: typeof rollsOut }[] = [
   { path: '', label: 'Summary', content: Summary },
   { path: '/logs', label: 'Logs', content: Logs },
+  { path: '/usage', label: 'Usage', content: ({ service }) => <UsageHistory kind="service" name={service.name} /> },
   { path: '/settings', label: 'Settings', content: lazy(() => import('./settings.tsx')) },
   { path: '/revisions', label: 'Revisions', content: Revisions, isFor: rollsOut },
   { path: '/events', label: 'Events', content: ServiceEvents },

@@ -1,5 +1,4 @@
 // The first tab of a service: its rollout, instances and domains.
-import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
 import { useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
@@ -15,8 +14,6 @@ import { type OfService, rollsOut } from './service.ts';
 
 type Instance = RecordOf<'instance'>;
 type NameOf = (revision: string | undefined) => string | undefined;
-
-const Usage = lazy(async () => ({ default: (await import('./usage.tsx')).Usage }));
 
 const rolloutTones = { progressing: 'busy', paused: 'warn', complete: 'good', failed: 'bad', rolled_back: 'bad' } as const;
 
@@ -60,7 +57,6 @@ export function Summary({ service }: OfService) {
         />
       </Section>
       {service.kind !== 'Job' && <Domains service={service} />}
-      <Suspense>{service.run && <Usage service={service} />}</Suspense>
     </>
   );
 }

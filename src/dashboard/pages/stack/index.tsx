@@ -4,6 +4,7 @@ import { Link, useLocation, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { History } from '#dashboard/pages/events.tsx';
 import { byUrgency, Problems, serviceKinds, ServiceStatus, type ServiceSummary, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
+import { UsageHistory } from '#dashboard/pages/usage/index.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { count, ctl } from '#dashboard/ui/text.tsx';
@@ -19,6 +20,7 @@ const tabs: readonly { path: string; label: string; content: ComponentType<OfSta
   { path: '/edit', label: 'Files', content: lazy(() => import('./edit.tsx')) },
   { path: '/logs', label: 'Logs', content: Logs },
   { path: '/events', label: 'Events', content: ({ stack }) => <History subject={`stack/${stack}`} /> },
+  { path: '/usage', label: 'Usage', content: ({ stack }) => <UsageHistory kind="stack" name={stack} /> },
 ];
 
 export function Stack() {

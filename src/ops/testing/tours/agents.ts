@@ -36,7 +36,7 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual(pushed.result, [{ image: id, node_id: 'n1', action: 'sent' }]);
 
   assert.equal((await collect(ops.listUsage(context, { subject: 'services' }))).result[0]?.cpu_millicores, 5);
-  assert.equal((await ops.usageHistory(context, { service: 'web' })).points.at(-1)?.cpu_millicores, 5);
+  assert.equal((await ops.usageHistory(context, { subject: 'routes', service: 'web' })).points[0]?.cpu_millicores, 5);
   assert.deepEqual((await collect(ops.listUsage(context, { subject: 'nodes', node: 'other' }))).result, []);
   const watch = ops.watchUsage(context, { subject: 'instances' });
   assert.equal((await watch.next()).value?.rows[0]?.instance_id, 'web-n1');

@@ -1,32 +1,219 @@
-// The usage of a service over the last hour. Pure.
-// Guarantees: a minute without an instance or a measurement has no value, never zero. No clock of a node counts: only the order of its minutes.
-import type { Resources } from '#model/core/generated.ts';
-import { sumOfLoads } from './rows.ts';
-import { amountsIn, type NodeLoad } from './usage.ts';
-import { resourceNames } from '#plan/placement/quotas.ts';
+// The history of usage, restarts and requests: what an agent records each minute, and how the answers of nodes are merged. Pure.
+// Guarantees: a time without a measurement has no value, never zero. All that is recorded is a sum, so that it can be added over nodes and
+// over time; averages and percentiles are computed last.
+import { dayMs, timestamp } from '#model/core/time.ts';
+import { type CountedRequests, latencyOf, requestNames, type Series } from './requests.ts';
+import { amountsIn, type Load, loadNames, type NodeLoad } from './usage.ts';
 
-export const historyStepMs = 60_000;
-export const historySteps = 60;
+export const minuteMs = 60_000;
+export const hourMs = 3_600_000;
+export const historyMs = 30 * dayMs;
 
-/** The usage of one service on one node: one entry for each step, the last one now. Null: no instance ran there. */
-export type History = (Resources | null)[];
+/** Each minute is added to one step of each resolution. The finest first; each step is a multiple of the previous one. */
+export const resolutions = [
+  { stepMs: minuteMs, keptMs: 2 * dayMs },
+  { stepMs: 10 * minuteMs, keptMs: 7 * dayMs },
+  { stepMs: hourMs, keptMs: historyMs },
+] as const;
 
-/** Returns the resources that each service uses on a node. */
-export function usageByService({ instances }: NodeLoad): Map<string, Resources> {
-  const groups = Map.groupBy(instances, ({ service }) => service);
-  return new Map([...groups].map(([service, some]) => [service, amountsIn(sumOfLoads(some), resourceNames)]));
+/** Their sum has one measurement for each of the node's `minutes`. */
+const gaugeNames = [...loadNames, 'disk_used_bytes'] as const;
+export const countNames = ['restarts', ...requestNames] as const;
+export const sumNames = ['minutes', ...gaugeNames, ...countNames] as const;
+export type Sums = Partial<Record<(typeof sumNames)[number], number>>;
+
+export interface SeriesSums extends Series {
+  sums: Sums;
 }
 
-/** Parses the usage history from an agent, which may have sent anything. */
-export function parseHistory({ history }: Readonly<Record<string, unknown>>): History {
-  const entries: unknown[] = Array.isArray(history) ? history.slice(-historySteps - 1) : [];
-  return entries.map((one) => (one === null ? null : amountsIn(one, resourceNames)));
+/** Asks a node for the steps that begin in a range. The parts of a series select; without any, all services do. */
+export interface HistoryQuery extends Partial<Series> {
+  sinceMs: number;
+  untilMs: number;
+  stepMs: number;
 }
 
-/** Sums up the histories of all nodes, for each step of the last hour and for now. */
-export function sumHistories(histories: readonly History[]): Resources[] {
-  return Array.from({ length: historySteps + 1 }, (_, at) => {
-    const some = histories.flatMap((history) => history.at(at - historySteps - 1) ?? []);
-    return some.length === 0 ? {} : sumOfLoads(some);
+/** What a node answers. Its step is longer than the requested one if it no longer has that resolution. */
+export interface NodeHistory {
+  stepMs: number;
+  /** The node's `minutes` in each step. If the query has a stack or asks for the node, also the sum of the selected series. */
+  points: { atMs: number; sums: Sums }[];
+  /** The sums of the whole range. */
+  series: SeriesSums[];
+}
+
+export const mostPoints = 750;
+/** Of one minute, and of an answer. */
+export const mostSeries = 5000;
+
+export const floorTo = (ms: number, stepMs: number): number => Math.floor(ms / stepMs) * stepMs;
+
+/** Returns the finest step that shows a range in a few hundred points. */
+export function stepFor(rangeMs: number): number {
+  return resolutions.find(({ stepMs }) => rangeMs / stepMs <= mostPoints / 2)?.stepMs ?? hourMs;
+}
+
+/** Adds values to `total`, and returns it. A value that both lack stays absent. */
+export function addSums(total: Sums, more: Sums): Sums {
+  for (const name of sumNames) if (typeof more[name] === 'number') total[name] = (total[name] ?? 0) + more[name];
+  return total;
+}
+
+/** Adds sums to those of the same series in `totals`. */
+export function addSeries(totals: Map<string, SeriesSums>, { stack, service, route, sums }: SeriesSums): void {
+  const key = `${stack} ${service} ${route}`;
+  if (!totals.has(key) && totals.size < mostSeries) totals.set(key, { stack, service, route, sums: {} });
+  addSums(totals.get(key)?.sums ?? {}, sums);
+}
+
+/** Limits the size of a row. */
+const longestRoute = 150;
+
+/** What an agent has observed in one minute. */
+export interface Minute {
+  /** Absent if the agent stops before the minute is over. */
+  load?: NodeLoad;
+  /** The stacks of the node's services; empty for none. */
+  stacks: ReadonlyMap<string, string>;
+  /** One for each restart. */
+  restarted: readonly Series[];
+  requests: readonly CountedRequests[];
+  /** The routes that the node serves, by id. */
+  routes: ReadonlyMap<string, { host: string; path: string; service: string }>;
+}
+
+/** Returns what to record of a minute. Only the node's own table can name a route: other requests count for the service alone. */
+export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Minute): SeriesSums[] {
+  const totals = new Map<string, SeriesSums>();
+  const add = (service: string, sums: Sums): void => addSeries(totals, { stack: stacks.get(service) ?? '', service, route: '', sums });
+  if (load) add('', { ...load, minutes: 1 });
+  for (const disk of load?.disks ?? []) add('', { disk_used_bytes: disk.used_bytes });
+  for (const one of load?.instances ?? []) add(one.service, { ...one, restarts: 0 });
+  for (const one of restarted) addSeries(totals, { ...one, sums: { restarts: 1 } });
+  for (const one of requests) {
+    const route = routes.get(one.route);
+    addSeries(totals, { ...one, route: route?.service === one.service ? (route.host + route.path).slice(0, longestRoute) : '' });
+  }
+  return [...totals.values()];
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+function sumsIn(value: unknown, names: readonly (keyof Sums)[], most: number): Sums {
+  return Object.fromEntries(Object.entries(amountsIn(value, names)).filter(([, amount]) => amount !== undefined && amount <= most));
+}
+
+function seriesIn({ stack, service, route }: Fields, sums: Sums): SeriesSums | undefined {
+  const isName = (value: unknown): value is string => typeof value === 'string' && /^[a-z0-9-]{0,63}$/.test(value);
+  const isRoute = typeof route === 'string' && route.length <= longestRoute && /^[\x21-\x7e]*$/.test(route);
+  return isName(stack) && isName(service) && isRoute ? { stack, service, route, sums } : undefined;
+}
+
+/** Parses the requests of a minute from a sidecar, which may have sent anything. */
+export function parseRequests(row: Fields): CountedRequests | undefined {
+  return row['service'] === '' ? undefined : seriesIn(row, sumsIn(row['sums'], requestNames, 1e9));
+}
+
+/** Converts a history to the lines of an agent's response. */
+export function linesOfHistory({ points, series, stepMs }: NodeHistory): object[] {
+  return [{ step_ms: stepMs }, ...points.map(({ atMs, sums }) => ({ at_ms: atMs, sums })), ...series];
+}
+
+/** Parses these lines from an agent, which may have sent anything; undefined if they are no history. */
+export function parseHistory([head, ...lines]: readonly Fields[]): NodeHistory | undefined {
+  const stepMs = resolutions.find((one) => one.stepMs === head?.['step_ms'])?.stepMs;
+  if (stepMs === undefined) return undefined;
+  const sumsOf = (line: Fields): Sums => sumsIn(line['sums'], sumNames, 1e20);
+  return {
+    stepMs,
+    points: lines.flatMap((line) => (typeof line['at_ms'] === 'number' ? [{ atMs: line['at_ms'], sums: sumsOf(line) }] : [])),
+    series: lines.flatMap((line) => seriesIn(line, sumsOf(line)) ?? []),
+  };
+}
+
+/** Usage as the average of the measured time, and counts as totals. Absent values are unknown. */
+export interface Figures extends Load {
+  /** Of a node: the space in use on the disks with its data, images and volumes. */
+  disk_used_bytes?: number;
+  restarts?: number;
+  /** HTTP and gRPC requests that passed a sidecar. Calls that stay in the kernel are not counted. */
+  requests?: number;
+  requests_per_s?: number;
+  /** Requests with a status from 500, or without a complete response. */
+  errors?: number;
+  /** Percentiles of the time until a response begins. */
+  latency_p50_ms?: number;
+  latency_p95_ms?: number;
+  latency_p99_ms?: number;
+}
+
+function figuresOf(sums: Sums, minutes: number): Figures {
+  const { errors = 0, requests, restarts } = sums;
+  const figures: Figures = restarts === undefined ? {} : { restarts };
+  if (requests !== undefined) Object.assign(figures, { requests, errors: Math.min(errors, requests) });
+  for (const percent of [50, 95, 99] as const) {
+    const latency = latencyOf(sums, percent / 100);
+    if (latency !== undefined) figures[`latency_p${percent}_ms`] = latency;
+  }
+  if (minutes < 1) return figures;
+  for (const name of gaugeNames) if (sums[name] !== undefined) figures[name] = Math.round(sums[name] / minutes);
+  return requests === undefined ? figures : { ...figures, requests_per_s: Number((requests / minutes / 60).toPrecision(3)) };
+}
+
+export const historySubjects = ['services', 'routes', 'nodes'] as const;
+export type HistorySubject = (typeof historySubjects)[number];
+
+/** The figures of a whole range. A route is a host name with a path. */
+export interface PastRow extends Figures {
+  stack?: string;
+  service?: string;
+  route?: string;
+  node_id?: string;
+}
+
+/** `points`: one for each step, at its start. `rows`: the busiest first. */
+export interface MergedHistory {
+  step_s: number;
+  points: ({ at: string } & Figures)[];
+  rows: PastRow[];
+}
+
+/** Merges the answers to a query, by node. */
+export function mergeHistories(subject: HistorySubject, query: HistoryQuery, answers: ReadonlyMap<string, NodeHistory>): MergedHistory {
+  const histories = [...answers.values()];
+  const stepMs = Math.max(query.stepMs, ...histories.map((one) => one.stepMs));
+  const steps = new Map<number, { minutes: number; sums: Sums }>();
+  for (let atMs = floorTo(query.sinceMs, stepMs); atMs < query.untilMs; atMs += stepMs) steps.set(atMs, { minutes: 0, sums: {} });
+  for (const { points } of histories)
+    for (const [atMs, some] of Map.groupBy(points, (one) => floorTo(one.atMs, stepMs))) {
+      const [step, sums] = [steps.get(atMs), totalOf(some)];
+      if (!step) continue;
+      // Not their sum: a service that moves between two nodes has run for the whole step, once.
+      step.minutes = Math.min(Math.max(step.minutes, sums.minutes ?? 0), stepMs / minuteMs);
+      addSums(step.sums, sums);
+    }
+  const all = [...steps.values()];
+  const hasRequests = all.some(({ sums }) => sums.requests !== undefined);
+  const points = [...steps].map(([atMs, { minutes, sums }]) => ({
+    at: timestamp(atMs),
+    ...figuresOf(hasRequests && minutes > 0 ? { requests: 0, ...sums } : sums, minutes),
+  }));
+  const minutes = all.reduce((sum, one) => sum + one.minutes, 0);
+  const busiest = (a: Figures, b: Figures): number =>
+    (b.cpu_millicores ?? -1) - (a.cpu_millicores ?? -1) || (b.requests ?? 0) - (a.requests ?? 0);
+  return { step_s: stepMs / 1000, points, rows: rowsOf(subject, answers, minutes).sort(busiest) };
+}
+
+const totalOf = (some: readonly { sums: Sums }[]): Sums => some.reduce<Sums>((total, { sums }) => addSums(total, sums), {});
+
+function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistory>, minutes: number): PastRow[] {
+  if (subject === 'nodes')
+    return [...answers].map(([id, { series }]) => ({ node_id: id, ...figuresOf(totalOf(series), totalOf(series).minutes ?? 0) }));
+  const isOfRoutes = subject === 'routes';
+  const series = [...answers.values()].flatMap((one) => one.series).filter(({ route, service }) => (isOfRoutes ? route : service) !== '');
+  const groups = Map.groupBy(series, ({ route, service, stack }) => `${stack} ${service} ${isOfRoutes ? route : ''}`);
+  return [...groups.values()].map((some) => {
+    const [{ route, service, stack }] = some as [SeriesSums];
+    return { ...(stack && { stack }), service, ...(isOfRoutes && { route }), ...figuresOf(totalOf(some), minutes) };
   });
 }

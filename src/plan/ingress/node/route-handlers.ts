@@ -2,7 +2,14 @@
 // Guarantees: Caddy expands no placeholder in a text of a deployer, an app or a client. An app gets only paths below the prefix of its route,
 // and none that it may understand as that of a protected route. A route whose checks cannot run answers 503.
 import type { CaddyFeature, IngressTable } from '#model/core/generated.ts';
-import { protectedBelow, type RouteOptions, routeErrorHeader, stickyHeader, type TableRoute } from '#model/ingress/route-options.ts';
+import {
+  protectedBelow,
+  type RouteOptions,
+  routeErrorHeader,
+  routeHeader,
+  stickyHeader,
+  type TableRoute,
+} from '#model/ingress/route-options.ts';
 import { type AccountSource, passwordChecks } from './basic-auth.ts';
 import type { CaddyServer, CaddySnapshot } from '#plan/core/node/snapshot.ts';
 
@@ -191,7 +198,7 @@ function forwardAuth(
     ...proxyTo(address, door),
     // Without `?`, the service would get the query of the client.
     rewrite: { method: 'GET', uri: path.includes('?') ? path : `${path}?` },
-    headers: { request: { set: asked, delete: ['Connection', 'Upgrade', stickyHeader] } },
+    headers: { request: { set: asked, delete: ['Connection', 'Upgrade', routeHeader, stickyHeader] } },
     // Only a route with a handler continues to the app.
     handle_response: [{ match: { status_code: [2] }, routes: [{ handle: [{ handler: 'vars' }, ...copies] }] }],
   };
@@ -207,7 +214,12 @@ export const streamSettings = (hasDelay: boolean): object => (hasDelay ? { strea
 function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
   const { request_headers: own = {}, sticky, unavailable_page: page } = route;
   const named = Object.fromEntries(Object.entries(own).map(([name, value]) => [canonical(name), value]));
-  const headers = { ...(prefix !== '' && { 'X-Forwarded-Prefix': prefix }), ...named, [stickyHeader]: sticky ? 'cookie' : '' };
+  const headers = {
+    ...(prefix !== '' && { 'X-Forwarded-Prefix': prefix }),
+    ...named,
+    [routeHeader]: route.id,
+    [stickyHeader]: sticky ? 'cookie' : '',
+  };
   return {
     ...proxyTo(route.upstream_addr, door),
     ...(route.grpc && { transport: { protocol: 'http', versions: ['h2c', '2'] } }),

@@ -1,0 +1,98 @@
+// The charts of the dashboard in Chromium, with a day of history behind a real agent's API, and a node that does not answer.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import type { Page } from 'playwright-core';
+import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
+import { HistoryFile } from '#agent/explain/usage/history-file.ts';
+import { noFunctions } from '#agent/testing/no-functions.ts';
+import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { linkOf } from '#controller/api/people/testing/logins.ts';
+import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import { ownDirectory } from '#e2e/harness/owned.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { selfSigned } from '#pki/ca/issue.ts';
+import { generateKey } from '#pki/x509/keys.ts';
+import { floorTo, minuteMs } from '#plan/explain/usage/history.ts';
+import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+
+let api: TestApi;
+let agent: AgentApi;
+let history: HistoryFile;
+let browser: Browser;
+let page: Page;
+
+/** Records the last ten hours, without one in which the node was down. Memory grows until the app restarts. */
+async function recordNight(): Promise<void> {
+  const web = { stack: 'shop', service: 'shop-web', route: '' };
+  for (let ago = 600; ago > 0; ago--) {
+    if (ago > 200 && ago <= 260) continue;
+    const usage = { cpu_millicores: 200 + (ago % 37), memory_bytes: (300 - (ago % 150)) * 2 ** 20, network_sent_bytes_per_s: 90_000 };
+    const errors = ago % 150 === 0 ? 9 : 0;
+    const atMs = floorTo(Date.now(), minuteMs) - ago * minuteMs;
+    const times = { count: 1, first_at: timestamp(atMs), last_at: timestamp(atMs) };
+    const crash = { kind: 'instance', id: 'shop-web-0-1a2b3c', service: 'shop-web', stack: 'shop', mark: 'crash' } as const;
+    if (errors > 0) await api.eventLog.add([{ key: String(ago), event: { ...crash, ...explain('exited', { exit_code: 137 }), ...times } }]);
+    await history.add(atMs, [
+      { stack: '', service: '', route: '', sums: { ...usage, minutes: 1 } },
+      { ...web, sums: { ...usage, restarts: errors && 1 } },
+      { ...web, route: 'shop.example/', sums: { requests: 100, errors, latency_4: 90, latency_8: ago % 20 } },
+    ]);
+  }
+}
+
+before(async () => {
+  [api, browser] = await Promise.all([startTestApi(), startBrowser()]);
+  history = new HistoryFile(`${await ownDirectory('run', 'history')}/history.db`, api.log);
+  await recordNight();
+  const { privateKey, privateKeyPem: keyPem } = generateKey();
+  const { certPem, fingerprintSha256, notAfter } = selfSigned('n', { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
+  const credentials = async () => ({ certPem, keyPem, bundlePem: '' });
+  agent = await openAgentApi({ ...api, ...noFunctions, listen: '127.0.0.1:0', credentials, policy: () => ({}), history });
+  await api.put(keyOf('demo', 'node', 'n'), { node_id: 'n', ip: '127.0.0.1', api_port: agent.port });
+  const binding = { subject: 'spiffe://photoncloud/demo/node/n', ca_id: '0123456789abcdef', last_rotated_at: timestamp(0) };
+  await api.put(keyOf('demo', 'node-certificate', 'n'), {
+    ...binding,
+    expires_at: timestamp(notAfter),
+    fingerprint_sha256: fingerprintSha256,
+  });
+  await api.put(keyOf('demo', 'service', 'shop-web'), serviceOf('shop-web', { stack: 'shop' }));
+  page = await browser.open(`${api.url()}/login#${await linkOf(api, { certificate: await api.certificate('operator') })}`);
+});
+afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
+after(async () => {
+  for (const part of [browser, agent, history, api]) await part.close();
+});
+
+const chart = (name: string | RegExp) => page.getByRole('img', { name });
+
+test('a stack leads to the charts of its service and of a route, and the time range stays', async () => {
+  await page.goto(`${api.url()}/stacks/shop/usage`);
+  await chart('Restarts. Total 4').waitFor();
+  await page.getByLabel('Time range').selectOption('6h');
+  await chart('Restarts. Total 2').waitFor();
+  await page.getByRole('link', { name: 'shop-web' }).first().click();
+  await chart('Memory. Peak 300 MiB').waitFor();
+  await chart(/^Memory/)
+    .getByTitle(/shop-web-0-1a2b3c: .*137/)
+    .nth(1)
+    .waitFor();
+  await checkAccessible(page);
+  await page.getByRole('link', { name: 'shop.example/' }).click();
+  await page.getByRole('heading', { name: 'History of shop.example/' }).waitFor();
+  await chart('Errors. Total 18').waitFor();
+  assert.equal(await chart(/^Memory/).count(), 0);
+});
+
+test('a drag selects a time, and a time without measurements or a node that does not answer is not shown as zero', async () => {
+  await page.goto(`${api.url()}/services/shop-web/usage`);
+  const position = (x: number) => ({ x, y: 50 });
+  await chart(/^CPU/).dragTo(chart(/^CPU/), { sourcePosition: position(100), targetPosition: position(130), force: true });
+  await page.getByText('No measurements in this time').waitFor();
+  assert.match(page.url(), /since=.*&until=/);
+  await api.put(keyOf('demo', 'node', 'lost'), { node_id: 'lost', ip: '127.0.0.1', api_port: 1 });
+  await page.reload();
+  await page.getByText('The figures of lost are missing').waitFor();
+  assert.equal(await page.getByText('No measurements in this time').count(), 0);
+});

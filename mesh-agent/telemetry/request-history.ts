@@ -1,0 +1,44 @@
+// Counts the requests to each service and route, until the node agent takes them for its history.
+// Guarantees: memory is bounded, and no count is taken twice.
+import { parseCalledName } from '#model/core/address.ts';
+import { type CountedRequests, countRequest } from '#plan/explain/usage/requests.ts';
+import type { Clock } from '#platform/ports.ts';
+
+const mostSeries = 2000;
+/** The agent takes them every minute. It would record those of a longer time as a peak that never was. */
+const oldestMs = 150_000;
+
+/** A finished request. `target`: the called service, with its port. `route`: the id that Caddy has sent, or empty. */
+interface Request {
+  target: string;
+  route: string;
+  isError: boolean;
+  headMs: number | undefined;
+}
+
+export class RequestHistory {
+  readonly #clock: Clock;
+  readonly #series = new Map<string, CountedRequests>();
+  #sinceMs: number;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#sinceMs = clock.monotonic();
+  }
+
+  note({ headMs, isError, route, target }: Request, stackOf: (target: string) => string | undefined): void {
+    const key = `${target} ${route}`;
+    if (!this.#series.has(key) && this.#series.size < mostSeries)
+      this.#series.set(key, { stack: stackOf(target) ?? '', service: parseCalledName(target).service, route, sums: {} });
+    countRequest(this.#series.get(key)?.sums ?? {}, isError, headMs);
+  }
+
+  /** Returns the counts since the last call. */
+  take(): CountedRequests[] {
+    const nowMs = this.#clock.monotonic();
+    const taken = nowMs - this.#sinceMs > oldestMs ? [] : [...this.#series.values()];
+    this.#series.clear();
+    this.#sinceMs = nowMs;
+    return taken;
+  }
+}

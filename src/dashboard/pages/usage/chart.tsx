@@ -1,0 +1,146 @@
+// One chart of the history: one or two lines with gaps where nothing was measured, and marks for events.
+import { useEffect, useEffectEvent, useRef, useState, useSyncExternalStore } from 'react';
+import { createPortal } from 'react-dom';
+import Plot from 'uplot';
+import 'uplot/dist/uPlot.min.css';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import type { Tone } from '#dashboard/ui/text.tsx';
+import { unknown } from '#dashboard/ui/usage.tsx';
+
+type History = ResultOf<'usageHistory'>;
+type Figure = Exclude<keyof History['points'][number], 'at'>;
+
+export interface ChartKind {
+  label: string;
+  /** With their names, if there are two. The second line is dashed. */
+  lines: readonly (readonly [of: Figure, name?: string])[];
+  format: (amount: number) => string;
+  /** The least height of the axis, so that noise stays flat. From 1024 on, it is in bytes. */
+  least: number;
+  /** It shows bars, and their total. */
+  isCount?: boolean;
+}
+
+export interface Mark {
+  atMs: number;
+  tone: Tone;
+  text: string;
+}
+
+const dark = matchMedia('(prefers-color-scheme: dark)');
+
+function onScheme(notify: () => void): () => void {
+  dark.addEventListener('change', notify);
+  return () => dark.removeEventListener('change', notify);
+}
+
+const day = { month: 'short', day: 'numeric' } as const;
+const clock = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
+export const timeOf = (ms: number): string => new Date(ms).toLocaleString([], { ...day, ...clock });
+const tickOf = (ms: number): string => new Date(ms).toLocaleString([], new Date(ms).setHours(0, 0, 0, 0) === ms ? day : clock);
+const height = 140;
+
+/** No line shows these. */
+function lonePoints({ data }: Plot, line: number): number[] {
+  const has = (at: number): boolean => typeof data[line]?.[at] === 'number';
+  return Array.from(data[0], (_, at) => at).filter((at) => has(at) && !has(at - 1) && !has(at + 1));
+}
+
+/** A canvas knows no variables, so the style sheet gives the colours to the element. */
+function optionsFor(element: HTMLElement, { format, isCount, least, lines }: ChartKind, range: [number, number]): Plot.Options {
+  const { color: ink, outlineColor: muted, borderColor: line, fontFamily, fontSize } = getComputedStyle(element);
+  const axis = { stroke: muted, font: `${fontSize} ${fontFamily}`, ticks: { show: false } };
+  const steps = Array.from({ length: 54 }, (_, at) =>
+    least >= 1024 ? 2 ** at : ([1, 2, 5][at % 3] ?? 1) * 10 ** (Math.floor(at / 3) - 1),
+  );
+  const drawn = (at: number): Plot.Series => ({
+    width: 1.5,
+    ...(at === 0 ? { stroke: ink, fill: `color-mix(in srgb, ${ink} 7%, transparent)` } : { stroke: muted, dash: [4, 3] }),
+    points: { size: 4, fill: ink, show: false, filter: lonePoints },
+  });
+  const bars = { width: 0, fill: ink, paths: Plot.paths.bars?.({ align: 1, size: [0.9, Infinity, 2] }), points: { show: false } };
+  return {
+    width: element.clientWidth,
+    height,
+    ms: 1,
+    padding: [8, 16, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, drag: { x: true, y: false, setScale: false, dist: 8 } },
+    scales: { x: { range }, y: { range: (_plot, _least, most) => [0, Math.max((most ?? 0) * 1.15, least)] } },
+    axes: [
+      { ...axis, size: 24, space: 70, grid: { show: false }, values: (_plot, times) => times.map(tickOf) },
+      { ...axis, size: 80, incrs: steps, grid: { stroke: line, width: 1 }, values: (_plot, amounts) => amounts.map(format) },
+    ],
+    series: [{}, ...lines.map((_, at) => (isCount ? (bars as Plot.Series) : drawn(at)))],
+  };
+}
+
+interface ChartProps {
+  kind: ChartKind;
+  history: History;
+  marks: readonly Mark[];
+  /** Called with the range that the user has selected with the mouse. */
+  onSelect: (sinceMs: number, untilMs: number) => void;
+}
+
+export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelect }: ChartProps) {
+  const { format, isCount, label, lines } = kind;
+  const element = useRef<HTMLDivElement>(null);
+  const [area, setArea] = useState<HTMLElement>();
+  const [pointed, setPointed] = useState<number>();
+  const isDark = useSyncExternalStore(onScheme, () => dark.matches);
+  const times = points.map(({ at }) => Date.parse(at));
+  const [firstMs, lastMs] = [times[0] ?? 0, (times.at(-1) ?? 0) + stepS * 1000];
+  const select = useEffectEvent((plot: Plot) => {
+    const { left, width } = plot.select;
+    if (width > 0) onSelect(plot.posToVal(left, 'x'), plot.posToVal(left + width, 'x'));
+  });
+  useEffect(() => {
+    const parent = element.current;
+    if (!parent) return undefined;
+    const hooks = { setCursor: [({ cursor }: Plot) => setPointed(cursor.idx ?? undefined)], setSelect: [select] };
+    const data: Plot.AlignedData = [times, ...lines.map(([of]) => points.map((one) => one[of] ?? null))];
+    const plot = new Plot({ ...optionsFor(parent, kind, [firstMs, lastMs]), hooks }, data, parent);
+    const observer = new ResizeObserver(() => plot.setSize({ width: parent.clientWidth, height }));
+    observer.observe(parent);
+    setArea(plot.over);
+    return () => {
+      observer.disconnect();
+      plot.destroy();
+    };
+  }, [points, kind, isDark]);
+  const known = points.flatMap((one) => lines.flatMap(([of]) => one[of] ?? []));
+  const summary = isCount ? `Total ${format(known.reduce((sum, one) => sum + one, 0))}` : `Peak ${format(Math.max(...known))}`;
+  const shown = pointed === undefined ? points.findLast((one) => lines.some(([of]) => one[of] !== undefined)) : points[pointed];
+  return (
+    <figure className="card padded column">
+      <figcaption className="field">
+        <small className="muted">
+          {label} {shown && `at ${timeOf(Date.parse(shown.at))}`}
+        </small>
+        <p className="row">
+          {lines.map(([of, name], at) => (
+            <span key={of} className={at > 0 ? 'muted' : undefined}>
+              <strong className="figure">{shown?.[of] === undefined ? unknown : format(shown[of])}</strong> <small>{name}</small>
+            </span>
+          ))}
+          <span className="grow" />
+          <small className="muted">{summary}</small>
+        </p>
+      </figcaption>
+      <div ref={element} className="chart" role="img" aria-label={`${label}. ${summary}`} />
+      {area &&
+        createPortal(
+          marks.map(({ atMs, text, tone }, at) => (
+            <i
+              key={at}
+              className={tone}
+              title={text}
+              style={{ left: `${Math.min(100, Math.max(0, (100 * (atMs - firstMs)) / (lastMs - firstMs)))}%` }}
+            />
+          )),
+          area,
+        )}
+    </figure>
+  );
+}

@@ -1,0 +1,181 @@
+// The usage, restarts and requests of a service, a stack or a node in a time range, with marks for what happened then.
+import { Link, useSearchParams } from 'wouter';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Empty, Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
+import { type Column, Table } from '#dashboard/ui/table.tsx';
+import { Paragraph, Status } from '#dashboard/ui/text.tsx';
+import { TimeRangePicker, useTimeRange } from '#dashboard/ui/time-range.tsx';
+import { units, unknown } from '#dashboard/ui/usage.tsx';
+import { Chart, type ChartKind, type Mark, timeOf } from './chart.tsx';
+
+type History = ResultOf<'usageHistory'>;
+type Row = History['rows'][number];
+
+export interface UsageProps {
+  kind: 'service' | 'stack' | 'node';
+  name: string;
+}
+
+const fallback = '24h';
+const { cpu_millicores: cores, memory_bytes: bytes } = units;
+const number = (amount: number): string => amount.toLocaleString('en');
+const milliseconds = (ms: number): string => (ms < 1000 ? `${number(ms)} ms` : `${number(ms / 1000)} s`);
+const transfer = { format: (amount: number): string => `${bytes(amount)}/s`, least: 4096 };
+const counted = { format: number, least: 4, isCount: true };
+
+const charts: readonly ChartKind[] = [
+  { label: 'CPU', lines: [['cpu_millicores']], format: cores, least: 10 },
+  { label: 'Memory', lines: [['memory_bytes']], format: bytes, least: 2 ** 20 },
+  { label: 'Requests', lines: [['requests_per_s']], format: (amount) => `${number(amount)}/s`, least: 0.4 },
+  { label: 'Errors', lines: [['errors']], ...counted },
+  {
+    label: 'Latency',
+    lines: [
+      ['latency_p95_ms', 'p95'],
+      ['latency_p50_ms', 'median'],
+    ],
+    format: milliseconds,
+    least: 10,
+  },
+  { label: 'Restarts', lines: [['restarts']], ...counted },
+  {
+    label: 'Network',
+    lines: [
+      ['network_received_bytes_per_s', 'in'],
+      ['network_sent_bytes_per_s', 'out'],
+    ],
+    ...transfer,
+  },
+  {
+    label: 'Disk',
+    lines: [
+      ['disk_written_bytes_per_s', 'written'],
+      ['disk_read_bytes_per_s', 'read'],
+    ],
+    ...transfer,
+  },
+  { label: 'Disk space in use', lines: [['disk_used_bytes']], format: bytes, least: 2 ** 20 },
+];
+
+const markKinds = [
+  { mark: 'deployment', label: 'Deployment', tone: 'good' },
+  { mark: 'crash', label: 'Crash', tone: 'bad' },
+  { mark: 'node_lost', label: 'Lost node', tone: 'warn' },
+] as const;
+
+const subjects = { service: 'routes', stack: 'services', node: 'nodes' } as const;
+
+export function UsageHistory({ kind, name }: UsageProps) {
+  const [range, setRange] = useTimeRange(fallback);
+  const [search] = useSearchParams();
+  const route = search.get('route') ?? undefined;
+  const history = useOperation('usageHistory', { subject: subjects[kind], [kind]: name, route, ...range }, { watch: [] });
+  const events = useOperation('listEvents', { subject: `${kind}/${name}`, notable: true, ...range }, { watch: ['event', 'stack'] });
+  const marks = (events.data ?? []).flatMap(({ first_at: at, id, mark, message }): Mark[] =>
+    markKinds.flatMap((one) =>
+      one.mark === mark ? { atMs: Date.parse(at), tone: one.tone, text: `${timeOf(Date.parse(at))} ${id}: ${message}` } : [],
+    ),
+  );
+  const zoom = (sinceMs: number, untilMs: number): void =>
+    setRange({ since: new Date(sinceMs).toISOString(), until: new Date(Math.max(untilMs, sinceMs + 300_000)).toISOString() });
+  const kept = new URLSearchParams({ ...range }).toString();
+  return (
+    <>
+      <Section
+        title={route === undefined ? 'History' : `History of ${route}`}
+        note={route !== undefined && <Link href={`/services/${name}/usage?${kept}`}>Show the whole service</Link>}
+        actions={
+          // The page of a node has both already.
+          kind !== 'node' && (
+            <>
+              <Link href={`/${kind}s/${name}/events?${kept}`}>Events of this time</Link>
+              <TimeRangePicker fallback={fallback} />
+            </>
+          )
+        }
+      >
+        {events.error && history.isSuccess && <Failure error={events.error} />}
+        <Loaded query={history}>{(found) => <Charts history={found} marks={marks} onSelect={zoom} isNode={kind === 'node'} />}</Loaded>
+      </Section>
+      {kind !== 'node' && history.isSuccess && history.data.rows.length > 0 && <Totals kind={kind} rows={history.data.rows} kept={kept} />}
+    </>
+  );
+}
+
+function Charts({ isNode, ...props }: Omit<Parameters<typeof Chart>[0], 'kind'> & { isNode: boolean }) {
+  const { points, step_s: stepS, unanswered } = props.history;
+  const known = charts.filter(({ lines }) => points.some((point) => lines.some(([of]) => point[of] !== undefined)));
+  return (
+    <>
+      {unanswered[0] && (
+        <Notice tone="warn" title={`The figures of ${unanswered.map(({ node_id: id }) => id).join(', ')} are missing`}>
+          <Paragraph text={unanswered[0].message} />
+        </Notice>
+      )}
+      {known.length === 0 ? (
+        unanswered.length === 0 && <Empty title="No measurements in this time">Each node records once a minute, and keeps 30 days.</Empty>
+      ) : (
+        <>
+          <p className="row muted">
+            {markKinds.map(({ label, tone }) => (
+              <span key={label}>
+                <Status tone={tone}>{label}</Status>
+              </span>
+            ))}
+            <span className="grow" />
+            <small>
+              One point for {stepS === 3600 ? 'each hour' : stepS === 60 ? 'each minute' : `${stepS / 60} minutes`}. Drag to zoom in.
+            </small>
+          </p>
+          <div className="columns">
+            {known.map((kind) => (
+              <Chart key={kind.label} kind={kind} {...props} />
+            ))}
+          </div>
+          {!isNode && (
+            <small className="muted">
+              {points.every(({ requests }) => requests === undefined) && 'No requests were counted. '}
+              Only HTTP and gRPC requests that pass a route or a sidecar are counted, not TCP, UDP or other calls that stay in the kernel.
+            </small>
+          )}
+        </>
+      )}
+    </>
+  );
+}
+
+function figure(title: string, of: keyof Row, format: (amount: number) => string): Column<Row> {
+  return { title, kind: 'number', cell: (row) => (typeof row[of] === 'number' ? format(row[of]) : unknown) };
+}
+
+/** `kept`: the time range, as a part of an address. */
+function Totals({ kind, rows, kept }: { kind: 'service' | 'stack'; rows: readonly Row[]; kept: string }) {
+  const link = ({ route, service }: Row) => (
+    <Link href={`/services/${service}/usage?${kept}${route === undefined ? '' : `&route=${encodeURIComponent(route)}`}`}>
+      {route ?? service}
+    </Link>
+  );
+  const requests = [
+    figure('Requests', 'requests', number),
+    figure('Errors', 'errors', number),
+    figure('p95', 'latency_p95_ms', milliseconds),
+  ];
+  const usage = [
+    figure('Average CPU', 'cpu_millicores', cores),
+    figure('Average memory', 'memory_bytes', bytes),
+    figure('Restarts', 'restarts', number),
+  ];
+  const title = kind === 'service' ? 'Route' : 'Service';
+  return (
+    <Section title={`${title}s`}>
+      <Table
+        label={subjects[kind]}
+        rows={rows}
+        keyOf={({ route, service }) => `${service} ${route}`}
+        textOf={({ route, service = '' }) => route ?? service}
+        columns={[{ title, cell: link }, ...(kind === 'stack' ? usage : []), ...requests]}
+      />
+    </Section>
+  );
+}

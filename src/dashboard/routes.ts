@@ -12,6 +12,7 @@ import { Service } from './pages/service/index.tsx';
 import { Stack } from './pages/stack/index.tsx';
 import { Volumes } from './pages/volumes/index.tsx';
 
+const Databases = lazy(async () => ({ default: (await import('./pages/databases/index.tsx')).Databases }));
 const Settings = lazy(async () => ({ default: (await import('./pages/settings/index.tsx')).Settings }));
 const Users = lazy(async () => ({ default: (await import('./pages/users/index.tsx')).Users }));
 const Account = lazy(async () => ({ default: (await import('./pages/users/account.tsx')).Account }));
@@ -30,6 +31,7 @@ export const routes: readonly PageRoute[] = [
   { path: '/stacks/:stack/:tab?', page: Stack },
   { path: '/services/:name/:tab?', page: Service },
   { path: '/deploy', page: Deploy, label: 'Deploy', needs: 'deployStack' },
+  { path: '/databases/:name?', page: Databases, label: 'Databases' },
   { path: '/volumes', page: Volumes, label: 'Volumes', needs: 'listVolumes' },
   { path: '/jobs/:job?/:run?', page: Jobs, label: 'Jobs' },
   { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },

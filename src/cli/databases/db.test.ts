@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { ctl } from '#cli/testing/context.ts';
 import { cluster } from '#cli/testing/people.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { listDatabases } from '#ops/databases/servers.ts';
 import { putAs } from '#ops/testing/context.ts';
 
 test('db shell passes on a database that no service has asked for, unless the server has no named ones', async () => {
@@ -30,4 +31,16 @@ test('without --wait, a new server is not listed as a single point of failure', 
   for (const at of [1, 2, 3]) await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
   assert.equal(await ctl(context, 'db', 'create', 'postgres:17', 'main', '--replicas', '3'), 0);
   assert.doesNotMatch(context.printed.out, /majority/);
+});
+
+test('db attach gives a service the URL of a new database, and db detach keeps that database', async () => {
+  const context = await cluster();
+  await putAs(context, keyOf('demo', 'service', 'web'), { name: 'web', ports: {}, protocol: 'tcp', run: { image: 'web:1' } });
+  await ctl(context, 'db', 'create', 'postgres:17', 'main');
+  const databases = async () => (await listDatabases(context))[0]?.databases.map(({ database, services }) => [database, services]);
+  assert.equal(await ctl(context, 'db', 'attach', 'main', 'web', '--env', 'URL', '--name', 'shop'), 0);
+  assert.deepEqual(await databases(), [['app_shop', ['web']]]);
+  await assert.rejects(ctl(context, 'db', 'detach', 'web'), /DATABASE_URL/);
+  assert.equal(await ctl(context, 'db', 'detach', 'web', '--env', 'URL'), 0);
+  assert.deepEqual(await databases(), [['app_shop', []]]);
 });

@@ -1,4 +1,4 @@
-// db create|list|allow|disallow|shell|rotate|upgrade|restore|cancel: database servers, and the databases that apps have on them.
+// db create|list|attach|detach|allow|disallow|shell|rotate|upgrade|restore|cancel: database servers, and the databases that apps have on them.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange } from '#model/core/generated.ts';
@@ -17,6 +17,7 @@ import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 import { printWritten } from '#cli/output/written.ts';
 import { finishWrite } from '#cli/records/apply.ts';
+import { changeServiceFrom } from '#cli/stacks/change-service.ts';
 import { attach, type Streams, terminalOf } from '#cli/apps/debug.ts';
 import type { RequestedChange } from '#ops/databases/change.ts';
 import { describeSinglePoints } from '#cli/output/single-points.ts';
@@ -79,8 +80,29 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       const exec = { env: [`DATABASE=${database ?? ''}`], detach: false };
       return attach(context, instance, { command: ['sh', '-c', engine.shell, 'sh', ...words], exec, ...terminalOf(streams, env) }, streams);
     });
+  addAttach(db);
   addChanges(db);
   addRestore(db);
+}
+
+function addAttach(db: Command): void {
+  const command = (name: string, description: string) =>
+    db
+      .command(name)
+      .description(description)
+      .option('--env <name>', 'the environment variable with its URL', 'DATABASE_URL')
+      .addOption(allowFlag())
+      .addOption(waitFlag());
+  command('attach', 'give SERVICE a database on SERVER; later deployments of its stack keep it')
+    .argument('<server>')
+    .argument('<service>')
+    .option('--name <name>', 'services of a stack share a database of the same name (default: that of SERVICE)')
+    .run((context, server, service, { env, name, ...flags }) =>
+      changeServiceFrom(context, { service, databases: { [env]: { server, name } } }, flags),
+    );
+  command('detach', 'take a database from SERVICE; its data stays')
+    .argument('<service>')
+    .run((context, service, { env, ...flags }) => changeServiceFrom(context, { service, databases: { [env]: null } }, flags));
 }
 
 function addRestore(db: Command): void {

@@ -70,12 +70,16 @@ function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf
       {warnings.map((text) => (
         <Notice key={text} tone="warn" title={<Sentence text={text} />} />
       ))}
-      <p>On the new machine, install the package of PhotonCloud {version}. Then run these commands there in a terminal, as root.</p>
+      <p>On the new machine, install the package of PhotonCloud {version}. Then run this there in a terminal, as root.</p>
       {isIngress && (
         <CopyField label="Free the ports 80 and 443" text="systemctl disable --now caddy" hint="Open them in its firewall too." />
       )}
-      <CopyField label="Join the cluster" text={command} hint="It is shown only once. Keep it secret until you have used it." />
-      <CopyField label="Prepare Docker and the firewall" text={ctl('install')} />
+      {/* `install` prepares Docker and the firewall. Without the join, it would create another cluster. */}
+      <CopyField
+        label="Join the cluster"
+        text={`${command} && ${ctl('install')}`}
+        hint="It is shown only once. Keep it secret until you have used it."
+      />
       {token.error && <Failure error={token.error} />}
       <p role="status">
         {node === undefined ? (

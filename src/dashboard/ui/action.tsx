@@ -95,7 +95,15 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
   return { dryRun, change, requests, isAsked, isExplained: isAsked && needed !== undefined };
 }
 
-const granting = new Set<OperationName>(['addGrant', 'undoRollout', 'approveCommit', 'putRecord', 'writeEdit', 'setSecret']);
+const granting = new Set<OperationName>([
+  'addGrant',
+  'undoRollout',
+  'approveCommit',
+  'startDatabaseRotation',
+  'putRecord',
+  'writeEdit',
+  'setSecret',
+]);
 
 function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } = props;

@@ -25,9 +25,11 @@ export function useTimeRange(fallback?: string): [TimeRange, (range: TimeRange) 
 }
 
 /** Converts a time to the value of a `datetime-local` input; empty for anything else. */
-function localValue(time = ''): string {
+export function localValue(time = '', hasSeconds = false): string {
   const date = new Date(time.includes('T') ? time : Number.NaN);
-  return Number.isNaN(date.getTime()) ? '' : new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+  return Number.isNaN(date.getTime())
+    ? ''
+    : new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, hasSeconds ? 19 : 16);
 }
 
 /** Changes the range in the address. Without a `fallback` it also offers no range at all, under the name `unlimited`. */

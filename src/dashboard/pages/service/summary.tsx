@@ -3,6 +3,7 @@ import { Link } from 'wouter';
 import { useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Recent } from '#dashboard/pages/events.tsx';
+import { ServiceDatabases } from '#dashboard/pages/databases/consumers.tsx';
 import { InstanceStatus, instanceTones, useIsSilent } from '#dashboard/pages/subjects.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
@@ -57,6 +58,11 @@ export function Summary({ service }: OfService) {
         />
       </Section>
       {service.kind !== 'Job' && <Domains service={service} />}
+<<<<<<< HEAD
+=======
+      <ServiceDatabases service={service} />
+      <Suspense>{service.run && <Usage service={service} />}</Suspense>
+>>>>>>> d805e024 (Create, attach and restore databases in the dashboard)
     </>
   );
 }

@@ -192,7 +192,7 @@ function Recovery() {
 }
 
 function ClusterBackup({ backups }: { backups: readonly NonNullable<RecordOf<'controller'>['backup']>[] }) {
-  if (backups.length === 0) return <Status tone="warn">No recovery key, and no backup</Status>;
+  if (backups.length === 0) return <Status tone="warn">No controller reports a backup</Status>;
   const failed = backups.find((one) => one.failed)?.failed;
   if (failed) return <Status tone="bad">A controller could not {failed} it</Status>;
   const { at, copied } = backups.find((one) => one.copied?.target) ?? backups.find((one) => one.copied) ?? {};

@@ -40,7 +40,7 @@ export function Backups({ service: only }: { service?: string }) {
           { title: 'Slot', kind: 'detail', cell: ({ slot }) => slot },
           { title: 'State', cell: (one) => <State {...one} /> },
           { title: 'Content', kind: 'detail', cell: ({ backup_content: content }) => content && contents[content] },
-          { title: 'Kept', kind: 'number', cell: ({ snapshots }) => snapshots.length },
+          { title: 'Kept', kind: 'detail', cell: ({ snapshots }) => snapshots.length },
           { title: 'Last', cell: ({ backup_at: at }) => <Time at={at} /> },
           { title: 'Next', kind: 'detail', cell: ({ due_at: at }) => <Time at={at} /> },
           { title: 'Actions', kind: 'actions', cell: (one) => <Actions {...one} /> },

@@ -1,0 +1,143 @@
+// The dashboard's forms for databases, settings and new nodes, in Chromium. e2e/machines/database-pages.real.test.ts has real data.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import type { Page } from 'playwright-core';
+import { operationPath } from '#api/people-protocol.ts';
+import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import { act, fillIn, submit } from '#e2e/harness/forms.ts';
+import { createScratch, freePort, type Scratch } from '#e2e/harness/scratch.ts';
+import { registryLogin, startPasswordRegistry } from '#e2e/harness/servers/private-registry.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { RoleBinding } from '#plan/access/person.ts';
+import { getRecord } from '#store/read.ts';
+import { startTestApi, type TestApi } from './testing/api.ts';
+import { linkOf } from './testing/logins.ts';
+
+let api: TestApi;
+let browser: Browser;
+let scratch: Scratch;
+let page: Page;
+
+const at = '2026-12-01T08:00:00.000Z';
+const dialog = () => page.getByRole('dialog');
+const button = (name: string, on = page) => on.getByRole('button', { name, exact: true });
+const visit = (path: string, on = page) => on.goto(api.url() + path);
+const pageOf = async (role: RoleBinding) => browser.open(`${api.url()}/login#${await linkOf(api, { headers: await api.token([role]) })}`);
+
+before(async () => {
+  [api, browser, scratch] = await Promise.all([startTestApi(), startBrowser(), createScratch('settings')]);
+  page = await pageOf({ role: 'operator' });
+  const files = {
+    '/shop/compose.yaml': { kind: 'file', text: 'services: { web: { image: "web:1", environment: { DATABASE_URL: none } } }' },
+  };
+  const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
+  const { body, status } = await api.call(
+    'deployStack',
+    { stack: 'shop', bundle, keepImages: true },
+    { headers: await api.token([{ role: 'operator' }]) },
+  );
+  assert.equal(status, 200, JSON.stringify(body));
+});
+afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
+after(async () => {
+  await browser?.close();
+  await Promise.all([api?.close(), scratch?.close()]);
+});
+
+test('the empty list of backups leads to a target, whose failed test is shown as failed', async () => {
+  await visit('/volumes');
+  await page.getByRole('link', { name: 'Add or test a backup target' }).click();
+  await page.getByText('AGE-SECRET-KEY-1').waitFor();
+  await fillIn(page, 'Add a backup target', { Name: 'far', Type: 'Directory of each node', Location: '/srv/backups' });
+  await submit(page, 'Add a backup target', /Its test has failed/);
+  await act(page, 'Change', { Location: '/var/backups' }, /is saved/);
+  assert.equal((await getRecord(api, 'backup-target', 'far'))?.storage.location, '/var/backups');
+});
+
+test('a registry login is saved only if the registry accepts it, or cannot be asked', async () => {
+  await visit('/settings/registries');
+  const login = { Registry: await startPasswordRegistry(scratch), 'User name': registryLogin.username };
+  await fillIn(page, 'Add a registry', { ...login, 'Password or token': 'wrong' });
+  await dialog().getByRole('button', { name: 'Add a registry' }).click();
+  await dialog().getByText('refuses this login').waitFor();
+  await dialog().getByLabel('Password or token').fill(registryLogin.password);
+  await submit(page, 'Add a registry', 'The registry accepts the login');
+  await act(page, 'Test', {}, 'The registry accepts the login');
+  await act(page, 'Remove');
+  await act(
+    page,
+    'Add a registry',
+    { ...login, Registry: `127.0.0.1:${await freePort()}`, 'Password or token': 'x' },
+    /could not be checked/,
+  );
+});
+
+test('an alert channel shows its host, but never its URL', async () => {
+  await visit('/settings/alerts');
+  const fields = {
+    Name: 'ops',
+    Type: 'E-mail',
+    URL: 'smtp://ops:swordfish@mail.example',
+    Sender: 'a@b.example',
+    Recipients: 'c@b.example',
+  };
+  await fillIn(page, 'Add an alert channel', fields);
+  assert.doesNotMatch(await dialog().innerText(), /swordfish/);
+  await submit(page, 'Add an alert channel');
+  assert.deepEqual((await getRecord(api, 'alert-channel', 'ops'))?.to, ['c@b.example']);
+  await act(page, 'Remove');
+  await page.getByText('No alerts are sent yet').waitFor();
+});
+
+test('a crowd of machines hides no other one, and an approval needs the comparison of the key', async () => {
+  for (const id of [...Array.from({ length: 12 }, (_, number) => `a${number}`), 'z']) {
+    const machine = { machine_id: id, hostname: `rack-${id}`, ip: id === 'z' ? '10.0.0.7' : '10.6.6.6', key_sha256: 'd'.repeat(64) };
+    await api.put(keyOf('demo', 'waiting-machine', id), { ...machine, announced_at: at });
+  }
+  await visit('/nodes');
+  await fillIn(page, 'Approve', {});
+  assert.ok(await dialog().getByRole('button', { name: 'Approve' }).isDisabled());
+  await dialog().getByLabel('The machine has printed the same key').check();
+  await submit(page, 'Approve');
+  assert.equal((await getRecord(api, 'waiting-machine', 'z'))?.node_id, 'rack-z');
+});
+
+test('a service of a stack gets a database on a new server, and a restore gets the time of the browser', async () => {
+  await visit('/databases');
+  await act(page, 'Create a database server');
+  await act(page, 'Create a database', { Service: 'shop-web' });
+  await act(page, 'Show connection string', {}, /^postgresql:\/\/app_shop_web\.a:\w+@main:5432\/app_shop_web$/);
+  const bases = [{ id: '4bba301e', target: 'far', image: 'postgres:17', at, wal: [{ id: '14fc713d', until: '2026-12-01T09:00:00.000Z' }] }];
+  await api.put(keyOf('demo', 'archive', 'main', '0'), { service: 'main', slot: '0', repository: 'demo/_/main/0-wal', bases });
+  await (await page.context().newCDPSession(page)).send('Emulation.setTimezoneOverride', { timezoneId: 'Asia/Tokyo' });
+  await act(page, 'Restore to a time', { Time: '2026-12-01T17:30:15', 'What to restore': 'Only the database app_shop_web' }, /has started/);
+  assert.deepEqual((await getRecord(api, 'database-change', 'main'))?.restore, {
+    at: '2026-12-01T08:30:15.000Z',
+    database: 'app_shop_web',
+  });
+  await checkAccessible(page);
+  await act(page, 'Cancel the change');
+  assert.equal((await getRecord(api, 'database-change', 'main'))?.cancelled, true);
+});
+
+test("a viewer is offered no change and no connection string, and a stack's deployer only those of its stack", async () => {
+  const [viewer, deployer] = [await pageOf({ role: 'viewer' }), await pageOf({ role: 'deployer', stack: 'shop' })];
+  // A button appears only after the answer of `canI`.
+  const answers: Promise<unknown>[] = [];
+  viewer.on('request', (request) => request.url().endsWith(operationPath('canI')) && answers.push(request.response()));
+  for (const [path, shown] of Object.entries({ '/databases/main': 'Restore window', '/settings/backups': '/var/backups' })) {
+    await visit(path, viewer);
+    await viewer.getByText(shown, { exact: true }).waitFor();
+    await viewer.waitForFunction(`!document.querySelector('.loading')`);
+    await Promise.all(answers.splice(0));
+    await checkAccessible(viewer);
+    assert.deepEqual(await viewer.getByRole('main').getByRole('button').allInnerTexts(), []);
+  }
+  await visit('/databases/main', deployer);
+  await deployer.getByText('There is no database server main').waitFor();
+  await visit('/services/shop-web', deployer);
+  await act(deployer, 'Show connection string', {}, /^postgresql:/);
+  await act(deployer, 'Detach');
+  await button('Detach', deployer).waitFor({ state: 'detached' });
+  assert.equal((await getRecord(api, 'service', 'shop-web'))?.databases, undefined);
+});

@@ -1,0 +1,145 @@
+// Gives a service a database, and shows the databases that a service has.
+// Guarantees: a connection string is read only after the user has confirmed that, and is shown only until the dialog closes.
+import { type ComponentProps, useState } from 'react';
+import { Link } from 'wouter';
+import { useOwnStack } from '#dashboard/api/person.ts';
+import { useRecords } from '#dashboard/api/queries.ts';
+import type { RecordOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { CopyField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { ctl, flags } from '#dashboard/ui/text.tsx';
+import { type Server, useServers } from './servers.tsx';
+
+type Service = RecordOf<'service'>;
+
+export function ConnectionString({ secret: name, stack }: Pick<Server['databases'][number], 'secret' | 'stack'>) {
+  return (
+    <Action
+      label="Show connection string"
+      title="Show the connection string"
+      operation="showSecret"
+      input={{ name, stack }}
+      stack={stack}
+      command={ctl('secret', 'show', name, ...flags({ stack }))}
+      showResult={({ value }) => (
+        <CopyField label="Connection string" text={atob(value)} hint="Its host name works for the database's consumers in the cluster." />
+      )}
+    >
+      <p>It has the password. It appears on your screen, and the audit log records that you have read it.</p>
+    </Action>
+  );
+}
+
+/** Neither a database server nor one of its jobs. */
+const isApp = ({ metadata, run }: Service): boolean => run !== undefined && metadata?.['photoncloud.database'] === undefined;
+
+const choose = { value: '', label: 'Choose…' };
+
+function AppField(field: Omit<ComponentProps<typeof SelectField>, 'label' | 'options'>) {
+  return (
+    <Loaded query={useRecords('service')}>
+      {(all) => <SelectField label="Service" options={[choose, ...all.filter(isApp).map(({ name }) => name)]} required {...field} />}
+    </Loaded>
+  );
+}
+
+/** Asks for the service and the server, unless they are given. */
+export function CreateDatabase(given: { service?: Service; server?: string }) {
+  const { bind, reset, values } = useFields({ service: '', server: '', env: 'DATABASE_URL', name: '' });
+  const [isOpen, setOpen] = useState(false);
+  const { data: servers, error } = useServers(isOpen);
+  const names = servers?.map((one) => one.server) ?? [];
+  // A server that allows a stack stays hidden from the deployers of that stack, so they type its name.
+  const isLimited = useOwnStack() !== undefined;
+  const server = given.server ?? (values.server || (names.length === 1 && !isLimited ? names.join() : ''));
+  const [service, name, { env }] = [given.service?.name ?? values.service, values.name || undefined, values];
+  const hint = `${[...names, 'a server that an operator has opened to your stack'].join(', or ')}.`;
+  return (
+    <Action
+      label="Create a database"
+      {...(!given.service && { look: 'primary' })}
+      title={`Create a database${given.service ? ` for ${service}` : ''}${given.server ? ` on ${server}` : ''}`}
+      operation="changeService"
+      input={{ service, databases: { [env]: { server, name } } }}
+      stack={given.service?.stack}
+      command={ctl('db', 'attach', server || 'SERVER', service || 'SERVICE', ...flags({ env, name }))}
+      isIncomplete={service === '' || server === '' || env === ''}
+      onOpen={() => setOpen(true)}
+      onClose={() => {
+        setOpen(false);
+        reset();
+      }}
+    >
+      {error && <Failure error={error} />}
+      {servers?.length === 0 && (
+        <Notice tone="idle" title="A database needs a server">
+          <Link href="/databases">Create a database server first</Link>
+        </Notice>
+      )}
+      <div className="fields">
+        {!given.service && <AppField {...bind('service')} />}
+        {given.server === undefined &&
+          (isLimited ? (
+            <TextField label="Server" hint={`Name ${hint}`} required {...bind('server')} />
+          ) : (
+            <SelectField label="Server" options={[choose, ...names]} required {...bind('server')} value={server} />
+          ))}
+        <TextField
+          label="Environment variable"
+          hint="It gets the connection string, in place of any present value. A new database is empty."
+          required
+          {...bind('env')}
+        />
+        <TextField
+          label="Name of the database"
+          hint="Services of a stack share a database of the same name."
+          placeholder="That of the service"
+          {...nameRule}
+          {...bind('name')}
+        />
+      </div>
+    </Action>
+  );
+}
+
+/** A section of a service's page. */
+export function ServiceDatabases({ service }: { service: Service }) {
+  const { databases = [], name, run, stack } = service;
+  if (!isApp(service)) return null;
+  const actionsOf = ({ env, server }: (typeof databases)[number]) => {
+    const secret = run?.secrets?.find((use) => use.env === env)?.name;
+    return (
+      <>
+        {secret !== undefined && <ConnectionString secret={secret} {...(stack !== undefined && { stack })} />}
+        <Action
+          label="Detach"
+          look="danger"
+          title={`Detach ${name} from its database`}
+          operation="changeService"
+          input={{ service: name, databases: { [env]: null } }}
+          stack={stack}
+          command={ctl('db', 'detach', name, '--env', env)}
+        >
+          <p className="muted">The database stays on {server}, with its data.</p>
+        </Action>
+      </>
+    );
+  };
+  return (
+    <Section title="Databases" note={databases.length === 0 && 'None'} actions={<CreateDatabase service={service} />}>
+      <Table
+        label="databases"
+        rows={databases}
+        keyOf={({ env }) => env}
+        empty={false}
+        columns={[
+          { title: 'Server', cell: ({ server }) => <Link href={`/databases/${server}`}>{server}</Link> },
+          { title: 'Environment variable', kind: 'detail', cell: ({ env }) => <code>{env}</code> },
+          { title: 'Actions', kind: 'actions', cell: actionsOf },
+        ]}
+      />
+    </Section>
+  );
+}

@@ -1,0 +1,108 @@
+// The database servers with their databases, and the form that creates a server.
+import { Link, useLocation, useParams } from 'wouter';
+import { useOwnStack } from '#dashboard/api/person.ts';
+import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
+import { Action } from '#dashboard/ui/action.tsx';
+import { changeOf } from '#dashboard/ui/changes.tsx';
+import { nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Empty, Page } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
+import { ctl, flags, Time } from '#dashboard/ui/text.tsx';
+import { CreateDatabase } from './consumers.tsx';
+import { ServerPage } from './server.tsx';
+import { consumersOf, ServerStatus, useServers } from './servers.tsx';
+
+export function Databases() {
+  const { name } = useParams();
+  return name === undefined ? <ServerList /> : <ServerPage key={name} name={name} />;
+}
+
+function ServerList() {
+  const servers = useServers();
+  const hasServer = (servers.data?.length ?? 0) > 0;
+  return (
+    <Page
+      title="Databases"
+      summary="Each app gets a database of its own on a server"
+      actions={
+        <>
+          <CreateServer isFirst={!hasServer} />
+          {hasServer && <CreateDatabase />}
+        </>
+      }
+    >
+      <LoadedTable
+        label="database servers"
+        query={servers}
+        keyOf={({ server }) => server}
+        textOf={(one) => [one.server, one.image, ...consumersOf(one)].join(' ')}
+        empty={
+          <Empty title="No databases yet">
+            <p>First create a database server. Then create a database on it for a service, which gets the connection string.</p>
+          </Empty>
+        }
+        columns={[
+          { title: 'Server', cell: ({ server }) => <Link href={`/databases/${server}`}>{server}</Link> },
+          { title: 'State', cell: (one) => <ServerStatus {...one} /> },
+          { title: 'Image', kind: 'detail', cell: ({ image }) => <span className="muted clipped">{image}</span> },
+          { title: 'Consumers', kind: 'detail', cell: (one) => <ServiceLinks names={consumersOf(one)} /> },
+          { title: 'Restore window ends', kind: 'detail', cell: ({ windows }) => <Time at={windows.at(-1)?.until} /> },
+          { title: 'Databases', kind: 'number', cell: ({ databases }) => databases.length },
+        ]}
+      />
+    </Page>
+  );
+}
+
+const engines = [
+  { label: 'PostgreSQL', value: 'postgres:17' },
+  { label: 'PostgreSQL with pgvector', value: 'pgvector/pgvector:pg17' },
+  { label: 'PostgreSQL with PostGIS', value: 'postgis/postgis:17-3.5' },
+  { label: 'MariaDB', value: 'mariadb:11' },
+  { label: 'Valkey', value: 'valkey:8' },
+  { label: 'Redis', value: 'redis:7' },
+];
+
+function CreateServer({ isFirst }: { isFirst: boolean }) {
+  const [, navigate] = useLocation();
+  const own = useOwnStack();
+  const blank = { engine: 'postgres:17', image: 'postgres:17', name: isFirst ? 'main' : '', stack: own ?? '', cpu: '1000', memory: '1024' };
+  const { bind, reset, set, values } = useFields(blank);
+  const { cpu, engine, memory, name } = values;
+  const [image, stack] = [values.image.trim(), values.stack || undefined];
+  const server = stack === undefined ? name : `${stack}-${name}`;
+  const notes = ['its data is in a volume, with daily backups if the cluster has a backup target'];
+  return (
+    <Action
+      label="Create a database server"
+      {...(isFirst && { look: 'primary' })}
+      title="Create a database server"
+      operation="createDatabaseServer"
+      input={{ image, name, stack, resources: { cpu_millicores: Number(cpu), memory_bytes: Number(memory) * 2 ** 20 } }}
+      changes={[{ ...changeOf(`service/${server}`, undefined, { image, stack }), notes }]}
+      command={ctl('db', 'create', image, name || 'NAME', ...flags({ stack, cpu, memory }))}
+      onClose={reset}
+      onDone={() => navigate(`/databases/${server}`)}
+    >
+      <div className="fields">
+        <TextField label="Name" required {...nameRule} {...bind('name')} />
+        <SelectField
+          label="Type"
+          options={engines}
+          value={engine}
+          onChange={({ target: { value } }) => set({ engine: value, image: value })}
+        />
+        <TextField label="Image" hint="Change it for another version, or your own registry." required {...bind('image')} />
+        <TextField
+          label="Stack"
+          placeholder="None: all stacks can share it"
+          required={own !== undefined}
+          {...nameRule}
+          {...bind('stack')}
+        />
+        <TextField label="CPU in millicores" type="number" min={1} required {...bind('cpu')} />
+        <TextField label="Memory in MiB" type="number" min={1} required {...bind('memory')} />
+      </div>
+    </Action>
+  );
+}

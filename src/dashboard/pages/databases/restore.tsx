@@ -1,0 +1,110 @@
+// The times to which a server can be restored, and the form that starts such a restore.
+import { useState } from 'react';
+import { useLocation } from 'wouter';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import type { Change } from '#dashboard/ui/changes.tsx';
+import { CheckField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
+import { ctl, flags, Paragraph, printable, Sentence } from '#dashboard/ui/text.tsx';
+import { localValue } from '#dashboard/ui/time-range.tsx';
+import { consumersOf, type Server } from './servers.tsx';
+
+const describe = ({ from, until }: Server['windows'][number]): string =>
+  `From ${new Date(from).toLocaleString()} to ${new Date(until).toLocaleString()}`;
+
+export function RestoreWindows(server: Server) {
+  const { archive_problems: problems, windows } = server;
+  return (
+    <Section title="Restore window" actions={windows.length > 0 && <Restore {...server} />}>
+      {problems.map((text) => (
+        <Notice key={text} tone="warn" title={<Sentence text={printable(text)} />} />
+      ))}
+      {windows.length === 0 ? (
+        <Empty title="It can't be restored to a point in time">
+          <p>PostgreSQL 15 and newer can, from its first base backup at a backup target. Other servers have only their backups.</p>
+        </Empty>
+      ) : (
+        <ul className="card list">
+          {windows.map((one) => (
+            <li key={one.from}>{describe(one)}</li>
+          ))}
+        </ul>
+      )}
+    </Section>
+  );
+}
+
+/** Values of the field "Restore" that no database has as its name. */
+const [whole, copy] = ['*', '+'];
+
+function changesOf(one: Server, scope: string, target: string): Change[] {
+  if (scope === copy) return [{ subject: `service/${target}`, action: 'create', notes: [`${one.server} and its apps stay as they are`] }];
+  const consumers = scope === whole ? consumersOf(one) : (one.databases.find(({ database }) => database === scope)?.services ?? []);
+  const notes = [
+    scope === whole ? 'the server restarts; its present data is kept as another volume' : 'the present database is kept under another name',
+    `later writes are only in that data. This affects ${consumers.join(', ') || 'no service'}`,
+  ];
+  return [{ subject: scope === whole ? `service/${one.server}` : `database ${scope}`, action: 'update', notes }];
+}
+
+function Restore(one: Server) {
+  const { databases, server, stack, state, windows } = one;
+  const [, navigate] = useLocation();
+  const { bind, reset, values } = useFields({ time: localValue(windows.at(-1)?.until, true), scope: whole, as: '' });
+  const [isOff, setOff] = useState(false);
+  const [started, setStarted] = useState<ResultOf<'startDatabaseRestore'>>();
+  const { scope, time } = values;
+  const at = Number.isNaN(Date.parse(time)) ? '' : new Date(time).toISOString();
+  const mayBeLost = scope === whole && state !== 'ready';
+  const [as, database] = [scope === copy ? values.as : undefined, scope === whole || scope === copy ? undefined : scope];
+  const isMachineOff = mayBeLost && isOff;
+  const scopes = [
+    { value: whole, label: 'The whole server' },
+    ...databases.map((it) => ({ value: it.database, label: `Only the database ${it.database}` })),
+    { value: copy, label: 'Into a new server' },
+  ];
+  return (
+    <Action
+      label="Restore to a time"
+      look="danger"
+      title={`Restore ${server} to a point in time`}
+      operation="startDatabaseRestore"
+      input={{ server, at, as, database, isMachineOff }}
+      changes={changesOf(one, scope, stack === undefined ? values.as : `${stack}-${values.as}`)}
+      command={ctl('db', 'restore', server, ...flags({ at, as, database, 'machine-is-off': isMachineOff }))}
+      isIncomplete={at === ''}
+      onOpen={() => {
+        reset();
+        setOff(false);
+        setStarted(undefined);
+      }}
+      onDone={setStarted}
+      onClose={() => {
+        if (!started) return;
+        navigate(`/databases/${started.server}`);
+        scrollTo(0, 0);
+      }}
+      showResult={({ kept_as: kept, warnings }) => (
+        <Notice tone={warnings.length > 0 ? 'warn' : 'busy'} title="The restore has started">
+          <p>The server's page shows its progress. {kept && `The present database is kept as ${kept}.`}</p>
+          {warnings.map((text) => (
+            <Paragraph key={text} text={text} />
+          ))}
+        </Notice>
+      )}
+    >
+      <TextField
+        label="Time"
+        hint={`In your time zone. ${windows.map(describe).join('. ')}.`}
+        type="datetime-local"
+        step={1}
+        required
+        {...bind('time')}
+      />
+      <SelectField label="What to restore" options={scopes} {...bind('scope')} />
+      {scope === copy && <TextField label="Name of the new server" required {...nameRule} {...bind('as')} />}
+      {mayBeLost && <CheckField label="Its node is lost, and I have made sure that the machine is off" checked={isOff} onChange={setOff} />}
+    </Action>
+  );
+}

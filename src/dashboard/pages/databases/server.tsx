@@ -1,0 +1,180 @@
+// One database server: its state, databases and backups, and the changes that the controller carries out.
+import { Link } from 'wouter';
+import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { Problems, ServiceLinks, serviceOf } from '#dashboard/pages/subjects.tsx';
+import { Backups } from '#dashboard/pages/volumes/backups.tsx';
+import { Moves } from '#dashboard/pages/volumes/moves.tsx';
+import { Action } from '#dashboard/ui/action.tsx';
+import { changeOf } from '#dashboard/ui/changes.tsx';
+import { nameRule, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Empty, Failure, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
+import { ctl, Output, printable, Sentence } from '#dashboard/ui/text.tsx';
+import { ConnectionString, CreateDatabase } from './consumers.tsx';
+import { RestoreWindows } from './restore.tsx';
+import { consumersOf, type Server, ServerStatus, useServers } from './servers.tsx';
+
+export function ServerPage({ name }: { name: string }) {
+  const servers = useServers();
+  const server = servers.data?.find((one) => one.server === name);
+  const summary = server && (
+    <>
+      {server.image} · <Link href={`/services/${name}`}>Instances, logs and usage</Link>
+    </>
+  );
+  return (
+    <Page
+      title={name}
+      parents={[{ label: 'Databases', href: '/databases' }]}
+      status={server && <ServerStatus {...server} />}
+      summary={summary}
+      actions={server && <ServerActions {...server} />}
+    >
+      <Loaded query={servers}>
+        {() => (server ? <Details {...server} /> : <Empty title={`There is no database server ${name} that you may see`} />)}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Details(server: Server) {
+  const { databases, server: name } = server;
+  const { data: all, error } = useOperation('listProblems', {});
+  const names = new Set<unknown>([name, ...databases.map(({ job }) => job)]);
+  // `Change` shows a failed change, with its output.
+  const problems = all?.filter((one) => names.has(serviceOf(one)) && one.reason !== 'database_change_failed') ?? [];
+  return (
+    <>
+      {error && <Failure error={error} />}
+      {problems.length > 0 && <Problems problems={problems} />}
+      <Change {...server} />
+      <Section title="Databases" actions={<CreateDatabase server={name} />}>
+        <Table
+          label="databases"
+          rows={databases}
+          keyOf={({ database }) => database}
+          textOf={({ database, services }) => [database, ...services].join(' ')}
+          empty={
+            <Empty title="No databases yet">
+              <p>Create one for a service, which then gets the connection string as an environment variable.</p>
+            </Empty>
+          }
+          columns={[
+            { title: 'Database', kind: 'detail', cell: ({ database }) => <strong>{database}</strong> },
+            { title: 'Consumers', cell: ({ services }) => <ServiceLinks names={services} /> },
+            { title: 'Actions', kind: 'actions', cell: (one) => <ConnectionString {...one} /> },
+          ]}
+        />
+      </Section>
+      <RestoreWindows {...server} />
+      <Backups service={name} />
+      <Moves service={name} />
+      <AllowedStacks {...server} />
+    </>
+  );
+}
+
+/** The upgrade, rotation or restore that is under way, or has ended within a day. */
+function Change({ change, problem, server, stack }: Server) {
+  const [record] = useRecords('database-change', server).data ?? [];
+  const text = problem ?? change;
+  if (text === undefined) return null;
+  const tone = problem !== undefined ? 'bad' : record?.outcome === 'done' ? 'good' : 'busy';
+  const label = problem === undefined ? 'Cancel the change' : 'Dismiss';
+  return (
+    <div role="status">
+      <Notice tone={tone} title={<Sentence text={printable(text)} />}>
+        {record?.output && <Output label="Output of the change" text={record.output.join('\n')} />}
+        {record && record.outcome !== 'done' && !record.cancelled && (
+          <div>
+            <Action
+              label={label}
+              title={`${label}: ${server}`}
+              operation="cancelDatabaseChange"
+              input={{ server }}
+              stack={stack}
+              changes={[changeOf(`database-change/${server}`, {}, { cancelled: true })]}
+              command={ctl('db', 'cancel', server)}
+            />
+          </div>
+        )}
+      </Notice>
+    </div>
+  );
+}
+
+function ServerActions(one: Server) {
+  const { image: before, server, stack } = one;
+  const { bind, reset, values } = useFields({ image: before });
+  const image = values.image.trim();
+  const notes = ['the server is down while its data is dumped and loaded into a new volume; the previous volume stays'];
+  return (
+    <>
+      {one.databases.length > 0 && (
+        <Action
+          label="Rotate passwords"
+          title={`Give the databases of ${server} new passwords`}
+          operation="startDatabaseRotation"
+          input={{ server }}
+          stack={stack}
+          changes={consumersOf(one).map((name) => ({
+            subject: `service/${name}`,
+            action: 'update',
+            notes: ['it restarts with a new password'],
+          }))}
+          command={ctl('db', 'rotate', server)}
+        />
+      )}
+      <Action
+        label="Upgrade"
+        title={`Upgrade ${server}`}
+        operation="startDatabaseUpgrade"
+        input={{ server, image }}
+        stack={stack}
+        changes={[{ ...changeOf(`service/${server}`, { image: before }, { image }), notes }]}
+        command={ctl('db', 'upgrade', server, image)}
+        isIncomplete={image === before}
+        onOpen={reset}
+      >
+        <TextField label="Image" required {...bind('image')} />
+      </Action>
+    </>
+  );
+}
+
+function AllowedStacks({ allowed_stacks: allowed, server, stack: owner }: Server) {
+  const { bind, reset, values } = useFields({ stack: '' });
+  const common = (stack: string, allow: boolean) => {
+    const after = allow ? [...allowed, stack] : allowed.filter((one) => one !== stack);
+    return {
+      operation: 'allowDatabases',
+      input: { server, stack, allow },
+      stack: owner,
+      changes: [changeOf(`service/${server}`, { allowed_stacks: allowed }, { allowed_stacks: after })],
+      command: ctl('db', allow ? 'allow' : 'disallow', server, stack || 'STACK'),
+    } as const;
+  };
+  const allowing = (
+    <Action label="Allow a stack" title={`Let a stack create databases on ${server}`} onClose={reset} {...common(values.stack, true)}>
+      <TextField label="Stack" required {...nameRule} {...bind('stack')} />
+    </Action>
+  );
+  const disallowing = (stack: string) => (
+    <Action label="Disallow" look="danger" title={`Keep ${stack} from creating further databases`} {...common(stack, false)} />
+  );
+  return (
+    <Section title="Allowed stacks" note="Users who deploy only such a stack may create databases here" actions={allowing}>
+      {allowed.length > 0 && (
+        <Table
+          label="allowed stacks"
+          rows={allowed}
+          keyOf={(stack) => stack}
+          columns={[
+            { title: 'Stack', cell: (stack) => <Link href={`/stacks/${stack}`}>{stack}</Link> },
+            { title: 'Actions', kind: 'actions', cell: disallowing },
+          ]}
+        />
+      )}
+    </Section>
+  );
+}

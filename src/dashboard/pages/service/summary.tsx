@@ -58,11 +58,7 @@ export function Summary({ service }: OfService) {
         />
       </Section>
       {service.kind !== 'Job' && <Domains service={service} />}
-<<<<<<< HEAD
-=======
       <ServiceDatabases service={service} />
-      <Suspense>{service.run && <Usage service={service} />}</Suspense>
->>>>>>> d805e024 (Create, attach and restore databases in the dashboard)
     </>
   );
 }

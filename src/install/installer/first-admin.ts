@@ -8,8 +8,7 @@ import type { Invitation, UserSummary } from '#ops/access/users.ts';
 export function firstLogin(host: InstallHost, name: string): Promise<string> {
   return insist(host.signal, 'the first admin', async () => {
     const users = await runAsAdmin<UserSummary[]>(host, ['user', 'list']);
-    const invite = (who: string): string =>
-      `to get an invitation for the admin ${who}, run sudo photoncloud-ctl user invite ${who} --reset`;
+    const invite = (who: string): string => `to get the invitation of the first admin, run sudo photoncloud-ctl user invite ${who} --reset`;
     if (users.length === 0) {
       const { url } = await runAsAdmin<Invitation>(host, ['user', 'invite', name, '--role', 'admin']);
       return host.terminal.interactive ? `${url}\nOpen this link within 7 days, to set the login of the admin ${name}.` : invite(name);

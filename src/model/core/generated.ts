@@ -7649,7 +7649,7 @@ export interface TlsReport {
   }[];
 }
 /**
- * A user of the dashboard and the API: key `users/{name}`. `photoncloud-ctl user` writes it. Contains no credential.
+ * A user of the dashboard and the API: key `users/{name}`. `photoncloud-ctl user invite` creates it. Contains no credential.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "User".

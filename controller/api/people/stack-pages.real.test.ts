@@ -11,7 +11,8 @@ import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browse
 import type { Service, Stack } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { builderRole } from '#model/stacks/git.ts';
-import { MemoryAgents } from '#ops/testing/agents.ts';
+import { MemoryAgents, putAlive } from '#ops/testing/agents.ts';
+import { opContext } from '#ops/testing/context.ts';
 import { MemoryGit } from '#ops/testing/git.ts';
 import { catalogFiles } from '#ops/testing/templates.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
@@ -31,8 +32,7 @@ async function logIn(...roles: RoleBinding[]): Promise<Page> {
 before(async () => {
   api = await startTestApi();
   await api.put(keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', api_port: 9102, roles: [builderRole, 'ingress'] });
-  const ids = { session: '0123456789abcdef', agent_uid: '0123456789abcdef', machine_id: 'n1', boot_id: 'boot', version: '1' };
-  await api.put(keyOf('demo', 'liveness', 'n1'), ids);
+  await putAlive({ ...opContext(), store: api.store }, 'n1');
   const agents = await new MemoryAgents({ n1: { git, buildLog: ['STEP 1/1'] } }).openAgents();
   for (const name of ['git', 'builds', 'findData', 'findContainers', 'hasProject', 'sendArchive', 'externalNetworks'] as const)
     mock.method(ClusterAgents.prototype, name, agents[name].bind(agents));
@@ -122,7 +122,7 @@ test('a changed variable is undone by a rollback', async () => {
   await page.getByRole('listitem', { name: 'Deployment 2' }).getByRole('button', { name: 'Roll back' }).click();
   await dialog().getByText('service/shop-web').waitFor();
   await look('rollback');
-  await confirm('Roll back');
+  await confirm('Roll back to this');
   await page.getByText('Rollback to deployment 2').waitFor();
   await page.getByRole('listitem', { name: 'Deployment 1' }).getByRole('button', { name: 'Changes' }).click();
   await page.getByText('+services:').waitFor();

@@ -1,6 +1,6 @@
 // Shows and changes the environment variables of a stack, or of one service.
 import { useMutation } from '@tanstack/react-query';
-import type { ReactNode } from 'react';
+import { type ReactNode, useEffect } from 'react';
 import { useMay } from '#dashboard/api/person.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
@@ -25,18 +25,22 @@ interface VariablesProps {
   note: string;
   owner: Owner;
   variables: readonly Variable[];
-  /** Reads the secret values, which is audited. The caller's `key` must change with them. */
+  /** Changes with the secret values. */
+  version: string | undefined;
+  /** Reads them, which is audited. */
   reveal: () => Promise<Partial<Record<string, string>>>;
 }
 
-export function Variables({ title, note, owner, variables, reveal }: VariablesProps) {
+export function Variables({ title, note, owner, variables, version, reveal }: VariablesProps) {
   const shown = useMutation({ mutationFn: reveal, gcTime: 0 });
+  const { reset: hide } = shown;
+  useEffect(hide, [hide, version]);
   const hasSecrets = useMay('stackVariables', owner.stack) && variables.some(({ allows, value }) => allows && value === undefined);
   const valueOf = ({ name, value }: Variable) => value ?? (shown.data && Object.hasOwn(shown.data, name) ? shown.data[name] : undefined);
   const actions = (
     <div className="row">
       {hasSecrets && (
-        <QuietButton onClick={() => (shown.data ? shown.reset() : shown.mutate())}>{shown.data ? 'Hide' : 'Show'} the values</QuietButton>
+        <QuietButton onClick={() => (shown.data ? hide() : shown.mutate())}>{shown.data ? 'Hide' : 'Show'} the values</QuietButton>
       )}
       <Change owner={owner} label="Add a variable" />
     </div>

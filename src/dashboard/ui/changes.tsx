@@ -36,7 +36,7 @@ export function Differences({ differences }: { differences: readonly Difference[
     <dl className="differences">
       {differences.map(({ path, before, after }) => (
         <div key={path}>
-          <dt>{path.replace(/^\$\.?/, '') || 'record'}</dt>
+          <dt>{path.replace(/^\$\.?/, '').replace(/^run\.secrets\[\d+\]\.variables\./, 'fingerprint of ') || 'record'}</dt>
           <dd>
             {before !== undefined && <del>{show(before)}</del>}
             {after !== undefined && <ins>{show(after)}</ins>}

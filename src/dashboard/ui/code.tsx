@@ -39,6 +39,19 @@ const look = [
   ),
 ];
 
+/** Replaces selected text with typed text. Chromium would keep its colour with an inline style, which the policy refuses. */
+function replaceSelection(event: InputEvent, view: EditorView): boolean {
+  const [range] = event.getTargetRanges();
+  if (event.inputType !== 'insertText' || event.data === null || !range || range.collapsed) return false;
+  // The editor learns of a new selection a moment after the browser.
+  if (view.state.selection.main.empty) {
+    const [anchor, head] = [view.posAtDOM(range.startContainer, range.startOffset), view.posAtDOM(range.endContainer, range.endOffset)];
+    view.dispatch({ selection: { anchor, head } });
+  }
+  view.dispatch(view.state.replaceSelection(event.data), { userEvent: 'input.type', scrollIntoView: true });
+  return true;
+}
+
 const severities = { refused: 'error', ignored: 'warning', note: 'info' } as const;
 
 interface CodeProps {
@@ -68,7 +81,7 @@ export default function Code({ label, example = '', text, findings, onChange }: 
       EditorView.contentAttributes.of({ 'aria-label': label, tabindex: '0' }),
       EditorView.updateListener.of(({ docChanged, state }) => docChanged && report(state.doc.toString())),
       // The page takes dropped files.
-      EditorView.domEventHandlers({ drop: ({ dataTransfer }) => (dataTransfer?.files.length ?? 0) > 0 }),
+      EditorView.domEventHandlers({ beforeinput: replaceSelection, drop: ({ dataTransfer }) => (dataTransfer?.files.length ?? 0) > 0 }),
     ];
     return new EditorView({ root, parent: root, doc: text, extensions });
   });

@@ -227,7 +227,7 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
     yield { type: 'warning', message: `${name} is stopped, and this deployment starts it again` };
   const unchosen = changes.filter(({ manifest }) => basis.type !== 'edit' || !basis.jobs?.includes(manifest.ids[0] ?? ''));
   if (isStored || hasUnappliedOverrides(read, services, converted.services))
-    await refuseBeyondStack(context, stack, unchosen, isKept(basis) ? [] : ofDeployers);
+    await refuseBeyondStack(context, stack, unchosen, { isKept: isKept(basis), variables: ofDeployers });
   if (ofData) {
     await refuseSecondWriters(context, changes.filter(isService), ofData, others);
     await checkLeftData(context, changes.filter(isService), ofData);

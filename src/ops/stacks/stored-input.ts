@@ -71,13 +71,13 @@ export function* remarkSettings(
 
 /**
  * Throws `invalid_argument` if a service would get a volume, network, host name or database that a deployer of only this stack could not
- * give it. `variables`: those that a deployer may have set; empty for kept content.
+ * give it. `variables`: those that a deployer may have set. `isKept`: the files are from the history.
  */
 export async function refuseBeyondStack(
   context: OpContext,
   stack: string,
   changes: readonly Change[],
-  variables: readonly string[],
+  { isKept, variables }: { isKept: boolean; variables: readonly string[] },
 ): Promise<void> {
   // The jobs of its databases belong to the stack of their server.
   const services = changes.filter(
@@ -90,10 +90,11 @@ export async function refuseBeyondStack(
   for (const { base, manifest, record } of services) {
     const refusal = scope.serviceRefusal(record as Service, base as Service | undefined);
     if (refusal === undefined) continue;
-    const why =
-      variables.length > 0
+    const why = isKept
+      ? `Any deployer of the stack may have written its kept files. Get them with photoncloud-ctl stack export ${stack}, check them`
+      : variables.length > 0
         ? `A deployer may have set ${listed(variables)}. Set each yourself with photoncloud-ctl stack set-env ${stack} NAME`
-        : `Any deployer of the stack may have written its kept files. Get them with photoncloud-ctl stack export ${stack}, check them`;
+        : 'A deployer may have given the stack a domain or a database. Remove it with domain remove or db detach';
     throw new PhotonError('invalid_argument', `${refusal}; nothing was written`, {
       where: manifest.name,
       next: `${why}, and run stack deploy`,

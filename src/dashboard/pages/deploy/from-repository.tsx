@@ -21,7 +21,7 @@ export default function FromRepository() {
   return (
     <DeployPage from="repository" actions={null}>
       <Loaded query={stacks}>
-        {(found) => <Form key={stack} name={stack} git={found.find((one) => one.stack === stack)?.source?.git} />}
+        {(found) => <Form key={stack} name={stack} stacks={found} />}
       </Loaded>
     </DeployPage>
   );
@@ -33,7 +33,9 @@ function textsOf(stack: string, git: Git) {
   return { stack, url, ref, path, files: files.join(' '), host, service, port: String(port), token: '', fingerprint: '' };
 }
 
-function Form({ name, git }: { name: string; git: Git }) {
+function Form({ name, stacks }: { name: string; stacks: readonly RecordOf<'stack'>[] }) {
+  const gitOf = (stack: string): Git => stacks.find((one) => one.stack === stack)?.source?.git;
+  const git = gitOf(name);
   const { values, bind } = useFields(textsOf(name, git));
   const [variables, setVariables] = useState<Variables>([]);
   const [prune, setPrune] = useState(false);
@@ -88,7 +90,7 @@ function Form({ name, git }: { name: string; git: Git }) {
       <VariableFields variables={variables} onChange={setVariables} />
       {!git && <CheckField label="Replace the services that this stack has from other files" checked={prune} onChange={setPrune} />}
       <div className="row">
-        <Connect input={input} git={git} />
+        <Connect input={input} git={gitOf(input.stack)} />
       </div>
     </div>
   );

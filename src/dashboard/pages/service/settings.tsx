@@ -76,7 +76,7 @@ function Environment({ service }: OfService) {
   ];
   return (
     <Variables
-      key={secrets.map(({ version }) => version).join()}
+      version={secrets.map(({ version }) => version).join()}
       title="Environment variables"
       note={record?.deployments ? 'Later deployments keep a change' : 'Every viewer can read them'}
       owner={{ stack, service: name }}

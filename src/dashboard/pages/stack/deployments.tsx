@@ -108,7 +108,7 @@ function RollBack({ stack, record, deployment: { number: to }, later }: RowProps
   const [prune, setPrune] = useState(false);
   return (
     <Action
-      label="Roll back"
+      label="Roll back to this"
       title={`Roll ${stack} back to deployment ${to}`}
       operation="rollbackStack"
       input={{ stack, to, restoreAllEnv, prune }}

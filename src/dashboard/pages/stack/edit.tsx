@@ -76,8 +76,8 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
       {isOutdated && (
         <Notice tone="warn" title={`Another deployment has changed ${file} while you edited it`}>
           <Compared stack={stack} from={draft.base.number} to={number} />
+          <p>Your text is still in the editor. Add to it what should stay of this change.</p>
           <div className="row">
-            <span className="grow">Your text is still in the editor. Add to it what should stay of this change.</span>
             <button type="button" onClick={() => keep({ text, base: stored })}>
               Continue with my text
             </button>

@@ -25,7 +25,7 @@ export default function StackVariables({ stack, services, record }: OfStack) {
   return (
     <>
       <Variables
-        key={record?.variables?.version}
+        version={record?.variables?.version}
         title="Variables"
         note="They are encrypted, and replace those of .env"
         owner={{ stack }}

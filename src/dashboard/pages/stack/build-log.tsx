@@ -25,7 +25,10 @@ export function BuildLog({ stack, commit, isRunning = false }: { stack: string; 
     refetchInterval: false,
     gcTime: 0,
   });
-  useEffect(() => frame.current?.firstElementChild?.scrollTo(0, Number.MAX_SAFE_INTEGER), [lines]);
+  useEffect(() => {
+    const output = frame.current?.firstElementChild;
+    if (output) output.scrollTop = output.scrollHeight;
+  }, [lines]);
   return (
     <div ref={frame} className="column">
       {lines.length > 0 || isSuccess ? <Output label="Build log" text={lines.join('\n')} /> : !error && <Loading />}

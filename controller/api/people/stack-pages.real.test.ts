@@ -64,7 +64,6 @@ const stored = async <T>(kind: 'service' | 'stack', name: string) =>
   JSON.parse((await api.store.get(keyOf('demo', kind, name))).kv?.value ?? '{}') as Partial<T>;
 const compose = (tag: number, more = '') =>
   `services:\n  web:\n    image: localhost/web:${tag}\n    expose: [8080]\n    environment: { MODE: demo }\n${more}`;
-const look = async (_name: string) => checkAccessible(page);
 
 async function confirm(label: string): Promise<void> {
   await dialog().getByRole('button', { name: label, exact: true }).click();
@@ -75,7 +74,7 @@ test('the editor marks a refused key at its line, and a file is deployed', async
   await visit('/deploy?stack=shop');
   await field('Compose file').fill(compose(1, '    no_such_key: 1'));
   assert.equal(await page.locator('.cm-line:has(.cm-lintRange-error)').innerText(), '    no_such_key: 1');
-  await look('file');
+  await checkAccessible(page);
   await field('Compose file').fill(compose(1));
   await button('Deploy').click();
   await confirm('Deploy');
@@ -91,14 +90,14 @@ test('a service gets a domain after the check of its DNS, and its URL is on the 
   await field('Host name').fill('https://shop.example.org/');
   await dialog().getByText('DNS points here').waitFor();
   await dialog().getByText('"host":"shop.example.org"').waitFor();
-  await look('domain');
+  await checkAccessible(page);
   assert.equal((await stored<Service>('service', 'shop-web')).routes, undefined);
   await confirm('Add a domain');
   await page.getByRole('listitem', { name: 'shop.example.org' }).getByText('No certificate yet').waitFor();
-  await look('service');
+  await checkAccessible(page);
   await visit('/');
   await page.getByRole('link', { name: 'https://shop.example.org', exact: true }).waitFor();
-  await look('overview');
+  await checkAccessible(page);
 });
 
 test('a changed variable is undone by a rollback', async () => {
@@ -110,23 +109,23 @@ test('a changed variable is undone by a rollback', async () => {
   await button('Change').click();
   await field('Value').fill('broken');
   await dialog().getByText('service/shop-web').waitFor();
-  await look('variable');
+  await checkAccessible(page);
   await confirm('Change');
   await page.getByText('Set here').waitFor();
   await hasValue('broken');
-  await look('settings');
+  await checkAccessible(page);
   await visit('/stacks/shop/variables');
   await page.getByText('shop-web:MODE').waitFor();
-  await look('variables');
+  await checkAccessible(page);
   await page.getByRole('link', { name: 'Deployments' }).click();
   await page.getByRole('listitem', { name: 'Deployment 2' }).getByRole('button', { name: 'Roll back' }).click();
   await dialog().getByText('service/shop-web').waitFor();
-  await look('rollback');
+  await checkAccessible(page);
   await confirm('Roll back to this');
   await page.getByText('Rollback to deployment 2').waitFor();
   await page.getByRole('listitem', { name: 'Deployment 1' }).getByRole('button', { name: 'Changes' }).click();
   await page.getByText('+services:').waitFor();
-  await look('deployments');
+  await checkAccessible(page);
   await visit('/services/shop-web/settings');
   await hasValue('demo');
 });
@@ -140,7 +139,7 @@ test("an edit outlasts other tabs and a colleague's deployment, which it replace
   await page.getByRole('link', { name: 'Files' }).click();
   await page.getByText('+    image: localhost/web:3').waitFor();
   assert.ok(await button('Deploy').isDisabled());
-  await look('conflict');
+  await checkAccessible(page);
   await button('Continue with my text').click();
   await button('Deploy').click();
   await confirm('Deploy');
@@ -182,11 +181,11 @@ test('a catalogue is added, and its app is installed with a host name and update
   await field('Repository').fill(url);
   await confirm('Add a catalogue');
   await page.getByText('Keeps short texts').waitFor();
-  await look('catalog');
+  await checkAccessible(page);
   await page.getByRole('link', { name: 'notes' }).click();
   await page.getByText('Harbour Licence').waitFor();
   await field('Host name').fill('notes.local');
-  await look('app');
+  await checkAccessible(page);
   await button('Install').click();
   await confirm('Install');
   await page.getByRole('link', { name: 'Open the stack' }).click();
@@ -194,10 +193,10 @@ test('a catalogue is added, and its app is installed with a host name and update
   await field('Host name').fill('wiki.local');
   await confirm('Update');
   await page.getByRole('link', { name: 'http://wiki.local' }).first().waitFor();
-  await look('app-stack');
+  await checkAccessible(page);
 });
 
-test('a repository is connected with its deploy key and a variable, shows its build, and is paused', async () => {
+test('a repository is connected with its deploy key and a variable, shows its build, and is approved and paused', async () => {
   const url = 'git@git.example.org:ada/blog.git';
   await visit('/deploy?from=repository');
   await field('Stack').fill('blog');
@@ -205,12 +204,12 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await button('Add a variable').click();
   await field('Variable 1').fill('TOKEN');
   await field('Value 1').fill('hunter2');
-  await look('repository');
+  await checkAccessible(page);
   await button('Deploy').click();
   await dialog().getByRole('button', { name: 'Deploy', exact: true }).click();
   await page.getByRole('group', { name: 'Deploy key' }).getByText('ssh-ed25519').waitFor();
-  await look('key');
-  const commit = git.push(url, { 'compose.yaml': compose(1) });
+  await checkAccessible(page);
+  const commit = git.push(url, { 'compose.yaml': compose(1, '    cap_add: [NET_ADMIN]') });
   await dialog().getByRole('button', { name: 'Deploy', exact: true }).click();
   await page.getByRole('link', { name: 'Follow the deployment' }).click();
   const { source, variables } = await stored<Stack>('stack', 'blog');
@@ -218,8 +217,19 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   const attempt = { commit, request: source?.git?.request, since: '2026-12-01T00:00:00Z', state: 'building', has_build_log: true };
   await api.put(keyOf('demo', 'stack-status', 'blog'), { stack: 'blog', attempt });
   await page.getByRole('group', { name: 'Build log' }).getByText('STEP 1/1').waitFor();
-  await look('source');
+  await checkAccessible(page);
+  const revision = (await api.store.get(keyOf('demo', 'stack', 'blog'))).kv?.modRevision;
+  await api.put(keyOf('demo', 'stack-status', 'blog'), {
+    stack: 'blog',
+    attempt: { ...attempt, state: 'needs_grant', stack_revision: revision },
+  });
+  await button('Approve').click();
+  await dialog().getByRole('button', { name: 'Approve' }).click();
+  await field('Grant this host access').check();
+  await confirm('Approve');
   await button('Pause').click();
   await confirm('Pause');
   await button('Resume').waitFor();
+  await page.getByRole('link', { name: 'Deployments', exact: true }).click();
+  await page.getByRole('listitem', { name: 'Deployment 1' }).getByText('by Anna').waitFor();
 });

@@ -56,7 +56,11 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
         empty={<Empty title="No variables yet" />}
         columns={[
           { title: 'Name', cell: ({ name }) => <code>{name}</code> },
-          { title: 'Value', cell: (one) => <code className="muted">{printable(valueOf(one) ?? 'hidden')}</code> },
+          {
+            title: 'Value',
+            cell: (one) =>
+              valueOf(one) === undefined ? <span className="muted">hidden</span> : <code>{printable(valueOf(one) ?? '')}</code>,
+          },
           { title: 'Origin', kind: 'detail', cell: ({ origin }) => <span className="muted">{origin}</span> },
           {
             title: 'Actions',

@@ -41,11 +41,16 @@ const look = [
 
 /** Replaces selected text with typed text. Chromium would keep its colour with an inline style, which the policy refuses. */
 function replaceSelection(event: InputEvent, view: EditorView): boolean {
-  const [range] = event.getTargetRanges();
-  if (event.inputType !== 'insertText' || event.data === null || !range || range.collapsed) return false;
+  // Only Chromium has it.
+  const selected = (view.root as Partial<Document>).getSelection?.();
+  if (event.inputType !== 'insertText' || event.data === null || !selected?.anchorNode || !selected.focusNode || selected.type !== 'Range')
+    return false;
   // The editor learns of a new selection a moment after the browser.
   if (view.state.selection.main.empty) {
-    const [anchor, head] = [view.posAtDOM(range.startContainer, range.startOffset), view.posAtDOM(range.endContainer, range.endOffset)];
+    const [anchor, head] = [
+      view.posAtDOM(selected.anchorNode, selected.anchorOffset),
+      view.posAtDOM(selected.focusNode, selected.focusOffset),
+    ];
     view.dispatch({ selection: { anchor, head } });
   }
   view.dispatch(view.state.replaceSelection(event.data), { userEvent: 'input.type', scrollIntoView: true });

@@ -127,7 +127,13 @@ function AddCatalog() {
       operation="addCatalog"
       input={{ url, name: name || undefined }}
       isIncomplete={url === ''}
-      changes={[{ subject: name ? `catalog/${name}` : 'catalog', action: 'create', notes: ['a builder fetches the repository, which may take a minute'] }]}
+      changes={[
+        {
+          subject: name ? `catalog/${name}` : 'catalog',
+          action: 'create',
+          notes: ['a builder fetches the repository, which may take a minute'],
+        },
+      ]}
       command={ctl('catalog', 'add', url, ...(name ? ['--name', name] : []))}
       onOpen={reset}
     >

@@ -20,9 +20,7 @@ export default function FromRepository() {
   const stacks = useRecords('stack');
   return (
     <DeployPage from="repository" actions={null}>
-      <Loaded query={stacks}>
-        {(found) => <Form key={stack} name={stack} stacks={found} />}
-      </Loaded>
+      <Loaded query={stacks}>{(found) => <Form key={stack} name={stack} stacks={found} />}</Loaded>
     </DeployPage>
   );
 }

@@ -117,7 +117,7 @@ function RollBack({ stack, record, deployment: { number: to }, later }: RowProps
       // If the files are the same, only the variables can be meant.
       onOpen={() => setRestore(later.every(({ origin }) => origin.type === 'variables' || origin.type === 'overrides'))}
     >
-      <p className="muted">It restores the files and images. Data, domains and databases stay as they are.</p>
+      <p className="muted">It restores the files and images. Data stays, and so do the domains and databases that you have added.</p>
       <CheckField label="Restore the variables too" checked={restoreAllEnv} onChange={setRestore} />
       <CheckField label="Delete services that it did not have" checked={prune} onChange={setPrune} />
       <PausesCommits record={record} />

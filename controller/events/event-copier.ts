@@ -28,6 +28,7 @@ export interface CopierOptions extends ClusterPorts {
 }
 
 const roundMs = 10_000;
+const roundsPerInspection = 6;
 /** Shorter than the pause after which the dashboard asks about a change. */
 const gatherMs = 50;
 const upkeepMs = 3_600_000;
@@ -44,6 +45,7 @@ export class EventCopier {
   #gathering: Timer | undefined;
   #round: Promise<void> | undefined;
   #access: ProblemFacts['access'];
+  #rounds = 0;
   #isFailing = false;
 
   constructor(options: CopierOptions) {
@@ -91,7 +93,7 @@ export class EventCopier {
   async #runRound(): Promise<void> {
     const { clock, clusterId, eventLog, inspect, log, mirror } = this.#options;
     if (mirror.state() !== 'live') return;
-    this.#access = await inspect().catch(() => this.#access);
+    if (this.#rounds++ % roundsPerInspection === 0) this.#access = await inspect().catch(() => this.#access);
     const acts = await this.#readActs().catch((err: unknown) => void log.debug({ err }, 'could not read the audit log; retrying'));
     if (this.#timers.length === 0) return;
     await this.#attempt(async () => {

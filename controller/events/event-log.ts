@@ -4,7 +4,7 @@
 // Callers must: call `close`.
 import type { DatabaseSync } from 'node:sqlite';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { keptMs, largestShare, type ListedEvent, type PastProblem, type PastQuery, type Share } from '#plan/explain/past-events.ts';
+import { keptMs, type ListedEvent, type PastProblem, type PastQuery, planTrim, type Share } from '#plan/explain/past-events.ts';
 import { incidentKeyOf } from '#plan/explain/problems/alerts.ts';
 import { type ClusterProblem, recordOfSubject } from '#plan/explain/problems/problem.ts';
 import type { Clock, Log } from '#platform/ports.ts';
@@ -75,9 +75,9 @@ export class EventLog {
     return this.#file.read((db) => db.prepare(sql).all({ isProblem, sinceMs, untilMs, rank, limit, ...about }) as Row[]).reverse();
   }
 
-  /** Returns the stack that a service had in its latest entry. */
+  /** Returns the stack that a service had in its latest event. */
   lastStackOf(service: string): string | undefined {
-    const sql = 'SELECT stack FROM entries WHERE service = ? ORDER BY rowid DESC LIMIT 1';
+    const sql = 'SELECT stack FROM entries WHERE service = ? AND +is_problem = 0 ORDER BY rowid DESC LIMIT 1';
     return (this.#file.read((db) => db.prepare(sql).get(service)) as Owners | undefined)?.stack ?? undefined;
   }
 
@@ -125,7 +125,7 @@ export class EventLog {
   }
 
   async #write(change: (db: DatabaseSync) => void): Promise<void> {
-    if (this.#file.fullness() > 0.9) await this.#file.write((db) => trim(db, () => this.#file.fullness() > 0.85));
+    while (this.#file.fullness() > 0.9) if (!(await this.#file.write(trim))) break;
     await this.#file.write(change);
   }
 }
@@ -172,12 +172,12 @@ function addProblem(db: DatabaseSync, key: string, problem: ClusterProblem, nowM
   save(db, { is_problem: 1, key, ...about, rank: 2, first_ms: firstMs, last_ms: openMs, total: 0, stamp: '', json }, isSame && last);
 }
 
-/** Deletes a tenth of the largest share until there is room. */
-function trim(db: DatabaseSync, isFull: () => boolean): void {
+/** Deletes a tenth of the entries that have ended, and returns whether there were any. */
+function trim(db: DatabaseSync): boolean {
   const sizes = `SELECT writer, owner, sum(length(json)) AS bytes, count(*) AS entries FROM entries WHERE last_ms < ${openMs} GROUP BY 1, 2`;
   const shares = db.prepare(sizes).all() as unknown as (Share & { entries: number })[];
   const remove = db.prepare(`DELETE FROM entries WHERE rowid IN (SELECT rowid FROM entries
-    WHERE writer = ? AND owner = ? AND last_ms < ${openMs} ORDER BY rank, last_ms LIMIT ?) RETURNING length(json) AS bytes`);
-  for (let share = largestShare(shares); share && share.bytes > 0 && isFull(); share = largestShare(shares))
-    for (const { bytes } of remove.all(share.writer, share.owner, Math.ceil(share.entries / 10))) share.bytes -= Number(bytes);
+    WHERE writer = ? AND owner = ? AND last_ms < ${openMs} ORDER BY rank, last_ms LIMIT ?)`);
+  for (const { part, share } of planTrim(shares)) remove.run(share.writer, share.owner, Math.ceil(part * share.entries));
+  return shares.length > 0;
 }

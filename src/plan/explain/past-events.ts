@@ -115,9 +115,30 @@ export interface Share {
   bytes: number;
 }
 
-/** Returns the share that must give way: the largest one of the writer with the most. A node gains nothing by naming many stacks. */
-export function largestShare<S extends Share>(shares: readonly S[]): S | undefined {
-  const sum = (some: readonly Share[]): number => some.reduce((bytes, one) => bytes + one.bytes, 0);
-  const [ofWriter = []] = [...Map.groupBy(shares, ({ writer }) => writer).values()].sort((a, b) => sum(b) - sum(a));
-  return ofWriter.sort((a, b) => b.bytes - a.bytes)[0];
+const sum = (sizes: readonly number[]): number => sizes.reduce((all, one) => all + one, 0);
+
+/** Returns the size to which the largest ones must shrink, so that all together lose `surplus`. */
+function levelOf(sizes: readonly number[], surplus: number): number {
+  const sorted = sizes.toSorted((a, b) => b - a);
+  let kept = -surplus;
+  for (const [at, size] of sorted.entries()) {
+    kept += size;
+    if (kept / (at + 1) >= (sorted[at + 1] ?? 0)) return kept / (at + 1);
+  }
+  return 0;
+}
+
+/**
+ * Returns the part that shares must lose to free a tenth of all bytes: the largest shares of the writers with the most. A node gains
+ * nothing by naming many stacks.
+ */
+export function planTrim<S extends Share>(shares: readonly S[]): { share: S; part: number }[] {
+  const sizesOf = (some: readonly S[]): number[] => some.map(({ bytes }) => bytes);
+  const writers = [...Map.groupBy(shares, ({ writer }) => writer).values()];
+  const totals = writers.map((own) => sum(sizesOf(own)));
+  const perWriter = levelOf(totals, sum(totals) / 10);
+  return writers.flatMap((own) => {
+    const level = levelOf(sizesOf(own), sum(sizesOf(own)) - perWriter);
+    return own.flatMap((share) => (share.bytes > level ? { share, part: 1 - level / share.bytes } : []));
+  });
 }

@@ -9,7 +9,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 /** They need a machine's files, keys or SSH, or a decision that only their command prepares. */
 const inTerminal = [
   /^(install|init|dev|store|control-plane|cluster|doctor)\b/,
-  /^(cert (init|rotate-ca|revoke)|secret rotate-key|image push|get takeovers|logs node\/)/,
+  /^(cert (init|rotate-ca|revoke)|secret rotate-key|image push|get takeovers)/,
   /^(backup restore|volume move) .*--(machine-is-off|to-revision)/,
 ];
 
@@ -45,6 +45,7 @@ test('a command leads to the page of its subject, or without one to the list', (
     'logs shop-api-0-1a2b3c': '/services/shop-api/logs?instance=shop-api-0-1a2b3c',
     'logs shop-2-worker': '/services/shop-2-worker/logs',
     'why node/n1': '/nodes/n1',
+    'logs node/n1': '/nodes/n1/logs',
     'why node/NODE': '/nodes',
     'job logs backup/r1': '/jobs/backup/r1',
     'node reboot --all --if-required': '/nodes',

@@ -83,6 +83,9 @@ test('the overview leads from a crash of last night to its cause and logs, witho
   await page.goto(`${api.url()}/events`);
   await page.getByLabel('Show routine events').click();
   await page.getByText('no longer holds').waitFor();
+  const asked = page.waitForRequest(`**${operationPath('readLogs')}`);
+  await page.goto(`${api.url()}/advice?command=photoncloud-ctl+logs+node/n1`);
+  assert.match((await asked).postData() ?? '', /"subjects":\["node\/n1"\]/);
 });
 
 test('the API shows a viewer of another stack none of it', async () => {

@@ -35,6 +35,7 @@ export const routes: readonly PageRoute[] = [
   { path: '/volumes', page: Volumes, label: 'Volumes', needs: 'listVolumes' },
   { path: '/jobs/:job?/:run?', page: Jobs, label: 'Jobs' },
   { path: '/nodes/:id?', page: Nodes, label: 'Nodes' },
+  { path: '/nodes/:id/logs', page: lazy(async () => ({ default: (await import('./pages/logs/index.tsx')).NodeLogs })) },
   { path: '/secrets/:first?/:second?', page: Secrets, label: 'Secrets', needs: 'listSecrets' },
   { path: '/events', page: EventsPage },
   { path: '/advice', page: lazy(async () => ({ default: (await import('./pages/advice.tsx')).Advice })) },

@@ -28,6 +28,7 @@ const rows: readonly Row[] = [
   ['logs (?:instance/)?(?![\\w-]+/)*-(\\d+-[0-9a-f]{6})', 'open the logs', '/services/$1/logs?instance=$1-$2'],
   ['logs (?:service/)?(?![\\w-]+/)* --previous', 'open the logs', '/services/$1/logs?previous=1'],
   ['logs (?:service/)?(?![\\w-]+/)*', 'open the logs', '/services/$1/logs'],
+  ['logs node/*', 'open the logs of the node $1', '/nodes/$1/logs'],
   ['(?:status|problems|stack list)', 'open the overview', '/'],
   ['events', 'open the events', '/events'],
   ['rollout (?:undo|history) *', 'open the revisions of $1', '/services/$1/revisions'],

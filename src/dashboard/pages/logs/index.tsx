@@ -1,20 +1,20 @@
-// The output of a service or a stack. The agents search it, so a search also finds lines that are older than those on the page.
+// The output of a service, a stack or a node. The agents search it, so a search also finds lines that are older than those on the page.
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useLayoutEffect, useRef, useState } from 'react';
-import { useSearchParams } from 'wouter';
+import { useParams, useSearchParams } from 'wouter';
 import { useRecords } from '#dashboard/api/queries.ts';
-import { Empty, Failure, Notice } from '#dashboard/ui/layout.tsx';
+import { Empty, Failure, Notice, Page } from '#dashboard/ui/layout.tsx';
 import { count } from '#dashboard/ui/text.tsx';
 import { TimeRangePicker, useTimeRange } from '#dashboard/ui/time-range.tsx';
 import { LogLine } from './line.tsx';
 import { download, mostLines, type Selection, useLines } from './lines.ts';
 
 interface LogsProps {
-  /** Of the service or the stack. */
+  /** Of the service, the stack or the node. */
   name: string;
   subjects: readonly string[];
   /** The user can choose one of these instead. `kind` is its parameter in the address. */
-  parts: { kind: 'instance' | 'service'; label: string; ids: readonly string[] };
+  parts?: { kind: 'instance' | 'service'; label: string; ids: readonly string[] };
 }
 
 const liveTail = 300;
@@ -31,7 +31,17 @@ export function StackLogs({ stack, services }: { stack: string; services: readon
   return <Logs name={stack} subjects={ids.map((id) => `service/${id}`)} parts={{ kind: 'service', label: 'Service', ids }} />;
 }
 
-function Logs({ name, subjects, parts: { kind, label, ids } }: LogsProps) {
+export function NodeLogs() {
+  const { id = '' } = useParams();
+  return (
+    <Page title="Logs" parents={[{ label: id, href: `/nodes/${id}` }]} summary="Of the programs of PhotonCloud on this node">
+      <Logs name={id} subjects={[`node/${id}`]} />
+    </Page>
+  );
+}
+
+function Logs({ name, subjects, parts }: LogsProps) {
+  const { kind = '', label, ids = [] } = parts ?? {};
   const [parameters, setParameters] = useSearchParams();
   const [range] = useTimeRange();
   const [grep, part] = [parameters.get('search') ?? '', parameters.get(kind) ?? ''];
@@ -53,15 +63,19 @@ function Logs({ name, subjects, parts: { kind, label, ids } }: LogsProps) {
           value={grep}
           onChange={({ target }) => set('search', target.value)}
         />
-        <select aria-label={label} value={part} onChange={({ target }) => set(kind, target.value)}>
-          <option value="">All {kind}s</option>
-          {[...new Set([...ids, part])].map((id) => id && <option key={id}>{id}</option>)}
-        </select>
+        {parts && (
+          <select aria-label={label} value={part} onChange={({ target }) => set(kind, target.value)}>
+            <option value="">All {kind}s</option>
+            {[...new Set([...ids, part])].map((id) => id && <option key={id}>{id}</option>)}
+          </select>
+        )}
         <TimeRangePicker unlimited="Live" />
-        <label className="row">
-          <input type="checkbox" checked={previous} onChange={({ target }) => set('previous', target.checked ? '1' : '')} />
-          Only previous instances
-        </label>
+        {parts && (
+          <label className="row">
+            <input type="checkbox" checked={previous} onChange={({ target }) => set('previous', target.checked ? '1' : '')} />
+            Only previous instances
+          </label>
+        )}
       </div>
       <Lines selection={selection} prefix={`${name}-`} />
       <Download key={JSON.stringify(selection)} selection={selection} name={`${part || name}.log`} />

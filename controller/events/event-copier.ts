@@ -24,7 +24,7 @@ export interface CopierOptions extends ClusterPorts {
   eventLog: EventLog;
   /** Of all the cluster's keys. */
   mirror: Pick<Mirror, 'entries' | 'get' | 'onChange' | 'state'>;
-  inspect(): Promise<ProblemFacts['access']>;
+  inspect: () => Promise<ProblemFacts['access']>;
 }
 
 const roundMs = 10_000;
@@ -94,7 +94,7 @@ export class EventCopier {
     const { clock, clusterId, eventLog, inspect, log, mirror } = this.#options;
     if (mirror.state() !== 'live') return;
     if (this.#rounds++ % roundsPerInspection === 0) this.#access = await inspect().catch(() => this.#access);
-    const acts = await this.#readActs().catch((err: unknown) => void log.debug({ err }, 'could not read the audit log; retrying'));
+    const acts = await this.#readActs().catch((err: unknown) => log.debug({ err }, 'could not read the audit log; retrying'));
     if (this.#timers.length === 0) return;
     await this.#attempt(async () => {
       await this.#upkeep();

@@ -10,10 +10,14 @@ import { Connection } from './connection.ts';
 export function pastOperations(context: Omit<DirectContext, 'ops'>, personOf: () => PersonOptions, timeoutMs: number): Partial<Operations> {
   const ask = async <R>(call: (ops: Operations) => Promise<R>): Promise<R> => {
     const own = await openIdentity(personOf());
-    return withController(context, (url, root) => {
-      const connection = new Connection({ urls: [url], ca_pem: root }, timeoutMs, own);
-      return call(new ApiClient(connection, context).ops).finally(() => connection.close());
-    }).finally(() => own.close());
+    try {
+      return await withController(context, (url, root) => {
+        const connection = new Connection({ urls: [url], ca_pem: root }, timeoutMs, own);
+        return call(new ApiClient(connection, context).ops).finally(() => connection.close());
+      });
+    } finally {
+      await own.close();
+    }
   };
   return {
     listEvents: (input: EventSelection) => (needsController(input) ? ask((ops) => ops.listEvents(input)) : listEvents(context, input)),

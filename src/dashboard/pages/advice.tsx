@@ -54,7 +54,7 @@ function Run({ command, label, names, remedy: { input, note, operation } }: Foun
           look="primary"
           title={`Confirm: ${label}`}
           operation={operation}
-          input={input as never}
+          input={input}
           changes={[{ subject: names[0] ?? 'cluster', action: operation.startsWith('delete') ? 'delete' : 'update', notes: [note] }]}
           command={command}
           onDone={() => setDone(true)}

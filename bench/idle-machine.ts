@@ -51,24 +51,24 @@ export async function idleMachine(): Promise<Figure[]> {
 
 /**
  * Measures what the history adds to the same idle machine. The agent records at the end of each minute, so this is the processor time of
- * all programs in those seconds, less that of as many usual seconds.
+ * all programs in those seconds, less that of the seconds half a minute later, which have the same probes and full passes.
  */
 export async function historyOnMachine(): Promise<Figure[]> {
   const cluster = await installCluster({ name: 'bench-history', machines: [{ roles: 'ingress' }] });
   try {
     await startOurs(cluster);
-    await sleep(settleMs);
     const minutes: { addedMs: number; totalMs: number }[] = [];
     // A period of the probes, with the end of a minute in its first second.
     const periodS = 5;
-    await sleep(60_000 - ((Date.now() + 1000) % 60_000));
+    // The first recording loads its code.
+    await sleep(settleMs + 60_000 - ((Date.now() + 1000) % 60_000));
     while (minutes.length < 3) {
       const periods: number[] = [];
       while (periods.length < 60 / periodS) {
         const seconds = periodS - (((Date.now() + 1500) / 1000) % periodS) + 0.5;
         periods.push(cpuOf(await costsOf(cluster.first, seconds)) * seconds);
       }
-      minutes.push({ addedMs: (periods[0] ?? 0) - median(periods.slice(1)), totalMs: periods.reduce((sum, ms) => sum + ms) });
+      minutes.push({ addedMs: (periods[0] ?? 0) - (periods[30 / periodS] ?? 0), totalMs: periods.reduce((sum, ms) => sum + ms) });
     }
     const [value = 0, peerValue = 0] = (['addedMs', 'totalMs'] as const).map((name) => median(minutes.map((one) => one[name])) / 60);
     return [{ name: 'CPU for history', unit: 'ms/s', value, peer: 'idle machine', peerValue, compared: 'ratio', target: { at_most: 0.1 } }];

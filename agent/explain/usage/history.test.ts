@@ -133,6 +133,6 @@ test('a file that cannot be written causes one warning and a gap, and is used ag
   }
   await rm(path, { recursive: true });
   await clock.advance(60_000);
-  await recorder.close();
+  await Promise.all([open, recorder.close()]);
   assert.deepEqual([warnings.length, (await read({})).points.map(({ atMs }) => atMs - startMs)], [1, [2 * minuteMs]]);
 });

@@ -51,11 +51,10 @@ export class HistoryRecorder implements Part {
     this.#timer ??= this.#arm();
   }
 
-  /** Keeps the restarts of the last seconds. The next agent takes the requests. */
+  /** Keeps the restarts of the last seconds. Waits for no measurement. The next agent takes the requests. */
   async close(): Promise<void> {
     const { clock, file } = this.#options;
     this.#timer?.cancel();
-    await this.#open;
     if (this.#restarted.length > 0) await this.#record(floorTo(clock.now(), minuteMs), async () => ({ requests: [] }));
     await file.close();
   }

@@ -81,7 +81,9 @@ export class MemoryAgents implements Agents<never> {
 
   /** The current usage, as the only minute of the range. */
   async history(nodeId: string, { service, sinceMs, stepMs }: HistoryQuery): Promise<NodeHistory> {
-    const all = seriesOfMinute({ load: await this.usage(nodeId), stacks: new Map(), restarted: [], requests: [], routes: new Map() });
+    const load = await this.usage(nodeId);
+    const stacks = new Map(load.instances.map((one) => [one.service, '']));
+    const all = seriesOfMinute({ load, stacks, restarted: [], requests: [], routes: new Map() });
     const series = all.filter((one) => (service === undefined ? one.service !== '' : one.service === service));
     return { stepMs, points: [{ atMs: sinceMs, sums: { ...series[0]?.sums, minutes: 1 } }], series };
   }

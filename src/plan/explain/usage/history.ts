@@ -88,7 +88,8 @@ export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Mi
   const add = (service: string, sums: Sums): void => addSeries(totals, { stack: stacks.get(service) ?? '', service, route: '', sums });
   if (load) add('', { ...load, minutes: 1 });
   for (const disk of load?.disks ?? []) add('', { disk_used_bytes: disk.used_bytes });
-  for (const one of load?.instances ?? []) add(one.service, { ...one, restarts: 0 });
+  // A service that has left since the measurement has no known stack.
+  for (const one of load?.instances ?? []) if (stacks.has(one.service)) add(one.service, { ...one, restarts: 0 });
   for (const one of restarted) addSeries(totals, { ...one, sums: { restarts: 1 } });
   for (const one of requests) {
     const route = routes.get(one.route);
@@ -160,8 +161,7 @@ function figuresOf(sums: Sums, minutes: number): Figures {
   return requests === undefined ? figures : { ...figures, requests_per_s: Number((requests / minutes / 60).toPrecision(3)) };
 }
 
-export const historySubjects = ['services', 'routes', 'nodes'] as const;
-export type HistorySubject = (typeof historySubjects)[number];
+export type HistorySubject = 'services' | 'routes' | 'nodes';
 
 /** The figures of a whole range. A route is a host name with a path. */
 export interface PastRow extends Figures {

@@ -1,7 +1,7 @@
 // How sidecars count requests for the history: as a histogram, whose counts can be added over nodes and over time. Pure.
 
 /** Bucket N has the responses that began within 2^N ms; the last one has all slower ones too. */
-export const latencyNames = Array.from({ length: 16 }, (_, at) => `latency_${at}` as const);
+const latencyNames = Array.from({ length: 16 }, (_, at) => `latency_${at}` as const);
 export const requestNames = ['requests', 'errors', ...latencyNames] as const;
 export type RequestSums = Partial<Record<(typeof requestNames)[number], number>>;
 

@@ -53,7 +53,7 @@ function compare(a: Load, b: Load, name: keyof Load): number {
 }
 
 /** Sums up loads. A value is absent if one of its parts is. */
-export function sumOfLoads(all: readonly Load[]): Load {
+function sumOfLoads(all: readonly Load[]): Load {
   const sums = loadNames.map((name) => [name, all.reduce((sum, one) => sum + (one[name] ?? Number.NaN), 0)] as const);
   return Object.fromEntries(sums.filter(([, sum]) => !Number.isNaN(sum)));
 }

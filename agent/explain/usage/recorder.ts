@@ -26,7 +26,7 @@ export class HistoryRecorder implements Part {
   #table: IngressTable | undefined;
   #previous: Promise<Sample> | undefined;
   #timer: Timer | undefined;
-  #open: Promise<void> | undefined;
+  #isRecording = false;
   #hasFailed = false;
 
   constructor(options: RecorderOptions) {
@@ -66,7 +66,9 @@ export class HistoryRecorder implements Part {
     return clock.after(leftMs, () => {
       this.#timer = this.#arm();
       const atMs = floorTo(clock.now() - minuteMs / 2, minuteMs);
-      this.#open ??= this.#record(atMs, () => this.#measure()).finally(() => (this.#open = undefined));
+      if (this.#isRecording) return;
+      this.#isRecording = true;
+      void this.#record(atMs, () => this.#measure()).finally(() => (this.#isRecording = false));
     });
   }
 

@@ -15,9 +15,6 @@ const patienceMs = 300_000;
 /** Shows that the connection is alive while there is no output. */
 const emptyLineEveryMs = 15_000;
 
-/** Lines of stdout and stderr are not in the exact order of their times. */
-const disorderMs = 1000;
-
 /** Of all clients together: their requests must not delay the agent's own work. */
 const slices = new Slices();
 
@@ -67,7 +64,7 @@ async function sendLogs(response: ServerResponse, source: LogSource, asked: LogR
     for await (const items of found) {
       const text = await slices.run(() => items.flatMap((item) => (matches(item, query) ? `${JSON.stringify(item)}\n` : [])).join(''));
       if (text !== '' && !response.write(text)) await drained(response, gone.signal);
-      if (gone.signal.aborted || isPast(items, query)) break;
+      if (gone.signal.aborted) break;
     }
   } finally {
     clearInterval(alive);
@@ -76,17 +73,9 @@ async function sendLogs(response: ServerResponse, source: LogSource, asked: LogR
   return true;
 }
 
-const isAfter = (item: LogItem | undefined, ms: number | undefined): boolean =>
-  ms !== undefined && item !== undefined && 'time' in item && (parseTimestamp(item.time) ?? 0) > ms;
-
 /** The filter is a plain text: with a pattern, one line could cost the agent minutes. */
 function matches(item: LogItem, { grep = '', untilMs }: LogQuery): boolean {
-  return !('text' in item) || (item.text.includes(grep) && !isAfter(item, untilMs));
-}
-
-/** Checks whether all lines after these are too late for the query. */
-function isPast(items: readonly LogItem[], { untilMs }: LogQuery): boolean {
-  return untilMs !== undefined && isAfter(items.at(-1), untilMs + disorderMs);
+  return !('text' in item) || (item.text.includes(grep) && (untilMs === undefined || (parseTimestamp(item.time) ?? 0) <= untilMs));
 }
 
 /** Returns the position before the last `tail` lines that match; undefined if there are fewer. */
@@ -101,10 +90,7 @@ async function positionBefore(found: AsyncGenerator<LogItem[]>, query: LogQuery,
       last = item;
     }
   };
-  for await (const items of found) {
-    await slices.run(() => note(items));
-    if (isPast(items, query)) break;
-  }
+  for await (const items of found) await slices.run(() => note(items));
   return before.length < tail ? undefined : tail === 0 ? last?.at : before[0];
 }
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
-import type { AgentConfig } from '#agent/config/config.ts';
+import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import { LogFiles } from '#agent/processes/log-file.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -62,6 +62,11 @@ test('if an instance got a new container, as after a boot, its output has the li
   assert.equal(await textOf({}), 'ab');
   container = ['c', 'd'].map((text, at) => ({ ms: nowMs + 1 + at, text }));
   const after = (ms: number) => ({ after: `${nowMs + ms}.000000000` });
-  const queries = [{}, { tail: 1 }, { tail: 3 }, { sinceMs: nowMs - 1 }, after(-2), after(-1), after(1), after(-9)];
-  assert.deepEqual(await Promise.all(queries.map(textOf)), ['abcd', 'd', 'bcd', 'bcd', 'bcd', 'cd', 'd', '?abcd']);
+  const queries = [{}, { tail: 1 }, { tail: 3 }, { sinceMs: nowMs - 1 }, after(-2), after(-1), after(1)];
+  assert.deepEqual(await Promise.all(queries.map(textOf)), ['abcd', 'd', 'bcd', 'bcd', 'bcd', 'cd', 'd']);
+  container = [{ ms: nowMs - 7_200_000, text: 'e' }];
+  assert.equal(await textOf({}), 'abe', 'the clock was set back');
+  const archive = pathsOf(dir).logs;
+  for (const name of readdirSync(archive)) truncateSync(join(archive, name), 20);
+  assert.equal(await textOf({}), '?e', 'the archive is damaged');
 });

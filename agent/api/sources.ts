@@ -3,6 +3,7 @@ import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
+import { sameJson } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type GoneInstance, type LogItem, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
@@ -40,8 +41,13 @@ export class NodeLogs implements LogSource {
       const current = await this.#readCurrent({ ...asked, query: rest }, signal);
       return current && continueAfterRemoval(current, rest, readKept);
     };
-    const endedMs = await this.#archive.endOf(service, instanceId, query, signal);
-    return endedMs === undefined ? ((await readCurrent(query)) ?? readKept(query)) : keptAndCurrent(query, endedMs, readKept, readCurrent);
+    if (await this.#archive.begins(service, instanceId, query, signal)) {
+      // Until its removal, a container has the same lines as the archive.
+      const kept = await firstLineOf(await this.#archive.readLast(service, instanceId, signal));
+      if (!kept || !sameJson(kept, await firstLineOf(await readCurrent({ follow: false }))))
+        return keptAndCurrent(query, readKept, readCurrent);
+    }
+    return (await readCurrent(query)) ?? readKept(query);
   }
 
   async gone(name: string): Promise<GoneInstance[]> {
@@ -71,11 +77,14 @@ export class NodeLogs implements LogSource {
 
 type Read = (query: LogQuery) => Promise<AsyncGenerator<LogItem[]> | undefined>;
 
-/** Yields the archived output, which ends at `endedMs`, and that of a later container or process of the same instance, as after a boot. */
-async function* keptAndCurrent(query: LogQuery, endedMs: number, readKept: Read, readCurrent: Read): AsyncGenerator<LogItem[]> {
-  const { after: _after, ...rest } = query;
-  // Until its removal, a container has the same lines as the archive.
-  const later = { ...rest, sinceMs: Math.max(endedMs + 1, query.sinceMs ?? 0) };
+async function firstLineOf(output: AsyncGenerator<LogItem[]> | undefined): Promise<LogItem | undefined> {
+  for await (const items of output ?? []) for (const item of items) if ('at' in item) return item;
+  return undefined;
+}
+
+/** Yields the archived output, and that of a later container or process of the same instance, as after a boot. */
+async function* keptAndCurrent(query: LogQuery, readKept: Read, readCurrent: Read): AsyncGenerator<LogItem[]> {
+  const { after: _after, ...later } = query;
   let { tail } = query;
   if (tail !== undefined)
     for await (const items of (await readCurrent({ ...later, follow: false })) ?? []) tail -= items.filter((item) => 'at' in item).length;

@@ -47,8 +47,9 @@ test('output that can not be read is lost without an error; old and incomplete f
   await archive.keep('web', 'web-3', () => Promise.resolve(undefined));
   assert.deepEqual(await archive.list(['web-2']), []);
   writeFileSync(join(dir, `old~old-0~${clock.now()}.gz.tmp`), 'half');
+  writeFileSync(join(dir, `old~old-1~${clock.now()}.gz`), 'without a start');
   await archive.prune();
-  assert.equal(readdirSync(dir).length, 3);
+  assert.equal(readdirSync(dir).length, 4);
   await clock.advance(4_000_000);
   await archive.prune();
   assert.deepEqual(await archive.list(['web']), []);

@@ -14,7 +14,7 @@ import { makeDirectory } from '#platform/system/files.ts';
 import { Slices } from '#platform/time/time-slices.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
-import { isBefore } from '#plan/logs/docker-frames.ts';
+import { isBefore, positionOf } from '#plan/logs/docker-frames.ts';
 import { type ArchivedFile, filesToDelete } from '#plan/logs/retention.ts';
 
 export interface LogArchiveOptions {
@@ -31,7 +31,7 @@ type Reader = (query: LogQuery, signal: AbortSignal) => Promise<AsyncIterable<Lo
 const patienceMs = 30_000;
 const batchLines = 200;
 /** `SERVICE~INSTANCE~STARTED~ENDED.gz`, with the time of the earliest line and the end in ms since 1970. */
-const namePattern = /^([a-z0-9-]+)~([a-z0-9-]+)~(\d+)~(\d+)\.gz$/;
+const namePattern = /^([a-z0-9-]+)~([a-z0-9-]+)~(?:(\d+)~)?(\d+)\.gz$/;
 const incompletePattern = /~(\d+)\.gz\.tmp$/;
 
 export class LogArchive {
@@ -68,14 +68,18 @@ export class LogArchive {
     return files.length === 0 ? undefined : this.#items(files, query, signal);
   }
 
-  /** Returns when an instance's archived output ends, in ms since 1970; undefined if none of it is in the query's range. */
-  async endOf(service: string, instanceId: string, { after, sinceMs = 0 }: LogQuery, signal: AbortSignal): Promise<number | undefined> {
-    const files = (await this.#filesOf(service, instanceId)).filter(({ endedMs }) => endedMs >= sinceMs);
-    const endedMs = files.at(-1)?.endedMs;
-    if (after === undefined) return endedMs;
-    for await (const items of this.#read(files, signal))
-      if (items.some((item) => 'at' in item && (item.at === after || isBefore(after, item.at)))) return endedMs;
-    return undefined;
+  /** Checks whether a query begins in the archived output of an instance. */
+  async begins(service: string, instanceId: string, { after, sinceMs = 0 }: LogQuery, signal: AbortSignal): Promise<boolean> {
+    const isInRange = ({ endedMs }: ArchivedFile): boolean => endedMs >= sinceMs && !isBefore(positionOf(endedMs + 1), after ?? '');
+    const files = (await this.#filesOf(service, instanceId)).filter(isInRange);
+    if (after === undefined) return files.length > 0;
+    for await (const items of this.#read(files, signal)) if (items.some((item) => 'at' in item && item.at === after)) return true;
+    return false;
+  }
+
+  /** Returns the output of the last container or process of an instance. */
+  async readLast(service: string, instanceId: string, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]>> {
+    return this.#read((await this.#filesOf(service, instanceId)).slice(-1), signal);
   }
 
   /** Returns the instances in the archive with these names, and those of the services with these names. */
@@ -122,7 +126,9 @@ export class LogArchive {
       for await (const items of output) yield await slices.run(() => items.map(lineOf).join(''));
     };
     makeDirectory(this.#options.dir);
-    await pipeline(lines, createGzip({ level: constants.Z_BEST_SPEED }), createWriteStream(incomplete, { mode: 0o600 }), { signal });
+    await pipeline(lines, createGzip({ level: constants.Z_BEST_SPEED }), createWriteStream(incomplete, { mode: 0o600, flush: true }), {
+      signal,
+    });
     await rename(incomplete, pathOf(startedMs));
     await this.prune();
   }
@@ -167,6 +173,9 @@ export class LogArchive {
           batch = [];
         }
         yield batch;
+      } catch (thrown) {
+        this.#options.log.warn({ err: thrown, path }, 'could not read all archived output');
+        yield [...batch, { dropped: true }];
       } finally {
         source.destroy();
         text.destroy();
@@ -182,7 +191,7 @@ export class LogArchive {
   async #files(isRequested = (_: Pick<ArchivedFile, 'instanceId' | 'service'>) => true): Promise<ArchivedFile[]> {
     const names = await readdir(this.#options.dir).catch(() => []);
     const found = names.map(async (name) => {
-      const [, service, instanceId, started, ended] = namePattern.exec(name) ?? [];
+      const [, service, instanceId, started = 0, ended] = namePattern.exec(name) ?? [];
       if (service === undefined || instanceId === undefined || !isRequested({ service, instanceId })) return [];
       const path = join(this.#options.dir, name);
       const size = (await stat(path).catch(() => undefined))?.size;

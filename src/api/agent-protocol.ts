@@ -72,6 +72,8 @@ export const mostTail = 100_000;
 export const longestGrep = 256;
 /** In one request for instances that are gone. */
 export const mostGoneNames = 100;
+/** In its answer. A job that runs each minute leaves 4,320 in three days. */
+export const mostGone = 20_000;
 
 export const usagePath = '/v1/usage';
 

@@ -40,6 +40,7 @@ import {
   historyPath,
   type LogItem,
   type LogQuery,
+  mostGone,
   logsPath,
   networkPath,
   projectPath,
@@ -108,7 +109,9 @@ export class ClusterAgents {
 
   async goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]> {
     const found: GoneInstance[] = [];
-    for await (const some of this.#ask(nodeId, gonePath(name), signal, readGone)) found.push(...some);
+    for await (const some of this.#ask(nodeId, gonePath(name), signal, readGone))
+      if (found.push(...some) > mostGone)
+        throw new PhotonError('api_unreachable', `the agent of ${nodeId} listed more than ${mostGone} instances`);
     return found;
   }
 

@@ -9,8 +9,9 @@ import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { changeRecord, hasSecret, readValid } from '#ops/store/change.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
-import { keyIdsOf } from '#plan/core/entries.ts';
+import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
+import { compareVersions } from '#plan/install/upgrade/upgrade.ts';
 import type { LogReceiver } from '#plan/logs/forwarding.ts';
 
 export interface NewLogReceiver {
@@ -72,14 +73,26 @@ export async function disableLogForwarding(context: SecretsContext): Promise<{ c
 export async function logForwardingStatus(context: OpContext): Promise<LogForwardingStatus> {
   const setting = (await readValid(context, 'cluster', [])).record.log_forwarding;
   if (!setting) return { problems: [] };
-  const [nodes, leases] = await Promise.all([readRecords(context, 'node'), listKind(context, 'liveness')]);
-  const alive = new Set(leases.flatMap(keyIdsOf));
-  const problems = nodes.flatMap((node) => problemsOf(node, alive).map((message) => ({ node_id: node.node_id, message })));
+  const [nodes, leases, controllers] = await Promise.all([
+    readRecords(context, 'node'),
+    listKind(context, 'liveness'),
+    readRecords(context, 'controller'),
+  ]);
+  const agents = new Map(leases.map((one) => [keyIdsOf(one)[0], recordIn(one)?.version]));
+  const ofAgent = (id: string): string[] => {
+    if (!agents.has(id)) return ['its agent does not run, or does not reach the store'];
+    const own = agents.get(id);
+    const isOlder = own !== undefined && controllers.some(({ version = own }) => compareVersions(own, version) < 0);
+    return isOlder ? ['its agent is older than a controller, and may send nothing until it is upgraded'] : [];
+  };
+  const problems = nodes.flatMap((node) => {
+    const { node_id: id } = node;
+    return [...ofAgent(id), ...(agents.has(id) ? problemsOf(node) : [])].map((message) => ({ node_id: id, message }));
+  });
   return { receiver: { host: setting.host, since: setting.since }, problems };
 }
 
-function problemsOf({ api_port: port, conditions = [], node_id: id, policy = {} }: Node, alive: ReadonlySet<string>): string[] {
-  if (!alive.has(id)) return ['its agent does not run, or does not reach the store'];
+function problemsOf({ api_port: port, conditions = [], policy = {} }: Node): string[] {
   const refusal = port === undefined ? 'its agent serves no API' : functionRefusal('logs', policy);
   if (refusal !== undefined) return [`it sends nothing: ${refusal}`];
   return conditions.flatMap(({ message, reason }) => (Object.hasOwn(logReasons, reason) ? message : []));

@@ -89,7 +89,25 @@ test('a search also reads the previous instances of its range, one after another
   assert.deepEqual(await read({ grep: 'x' }), [false, ...runs.map(String), 'now']);
   assert.ok(state.most <= 2, `${state.most} requests at once`);
   await putWebOn(context, 'down');
-  assert.deepEqual(await read({ since: time(10), until: time(12) }), [true, 'down', '10', '11', '12', 'now']);
+  assert.deepEqual(await read({ since: time(10), until: time(12) }), [true, 'down', '10', '11', '12']);
+});
+
+test('a node that never finishes its list of previous instances is named, and one that lists other services is ignored', async () => {
+  const { agents, context } = await cluster({ a: () => [], b: () => [] });
+  const foreign = { service: 'blog', instance_id: 'blog-0', started_at: timestamp(0), ended_at: timestamp(1) };
+  agents.goneInstances = async (node: string, _names: string, signal?: AbortSignal) => {
+    if (node === 'a' || !signal) return [foreign];
+    await whenAborted(signal);
+    throw new PhotonError('api_unreachable', 'timed out');
+  };
+  const { events, result } = await settle(context, collect(readLogs(context, { subjects: ['web'], previous: true })));
+  assert.partialDeepStrictEqual([events.length, events[0], result], [1, { type: 'unanswered', node_id: 'b' }, { failed: true }]);
+});
+
+test('a search without a result says how long nodes keep output', async () => {
+  const { context } = await cluster({ a: () => [] });
+  const { events } = await collect(readLogs(context, { subjects: ['web'], since: '30d' }));
+  assert.match(JSON.stringify(events.at(-1)), /"empty".*three days/);
 });
 
 test('a caller that takes no lines stops the reading, and one that stops iterating releases everything', async () => {

@@ -3,7 +3,7 @@
 // read from what its node keeps.
 import { type GoneInstance, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
 import { parseEntry, parseRecords } from '#model/validation/parse-entry.ts';
-import { asPhotonError, type ErrorCode } from '#model/core/errors.ts';
+import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import type { JobRun, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -38,6 +38,9 @@ type NamedSubject = Extract<LogSubject, { name: string }>;
 type Found = PlacedInstance & Partial<GoneInstance>;
 
 const noneGone = 'no instance is gone. After a restart, an instance still has its earlier output: leave out --previous';
+const noneFound = 'no line matches. By default, nodes keep the last 16 to 32 MB of an instance, and for three days after its end';
+/** Of one node, for instances that are gone. */
+const mostOpen = 100;
 const againMs = 1000;
 /** An agent that sends nothing for so long delays the lines of other instances no more. */
 const mostSilentMs = 10_000;
@@ -51,7 +54,10 @@ export class LogReader {
   readonly #options: ReaderOptions;
   readonly #isMerged: boolean;
   readonly #reading = new Map<string, Promise<void>>();
+  /** Requests for instances that are gone, by node. */
+  readonly #open = new Map<string, number>();
   #failed = false;
+  #hasLines = false;
 
   constructor(options: ReaderOptions) {
     this.#options = options;
@@ -63,7 +69,7 @@ export class LogReader {
   async run(): Promise<boolean> {
     const { context, merger, mirror, previous, query, subjects } = this.#options;
     const found = await this.#find();
-    if (found.length === 0 && !this.#failed)
+    if (found.length === 0 && !this.#failed && !isSearch(query))
       merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : 'there are no instances'}` });
     for (const one of found) this.#begin(one, query);
     // What a new instance has written before is new too.
@@ -76,6 +82,8 @@ export class LogReader {
     const isEndless = changes && subjects.some(({ kind }) => kind === 'service');
     await Promise.race([stopped, isEndless ? stopped : this.#ended()]);
     changes?.cancel();
+    if (isSearch(query) && !this.#hasLines && !this.#failed && !context.signal.aborted)
+      merger.report({ type: 'empty', message: noneFound });
     return !this.#failed;
   }
 
@@ -95,7 +103,6 @@ export class LogReader {
   /** Finds the instances of all subjects. Asks for deleted ones if a subject names them or is a job that has ended, and for a search. */
   async #find(): Promise<Found[]> {
     const { agents, context, previous, query, subjects } = this.#options;
-    const isSearch = (query.grep ?? query.sinceMs ?? query.untilMs) !== undefined;
     const current = previous ? [] : this.#current();
     const sought: NamedSubject[] = [];
     const findOthers = async (subject: LogSubject): Promise<PlacedInstance[]> => {
@@ -107,7 +114,7 @@ export class LogReader {
         return programs.map(({ instance_id, service }) => ({ service, instance_id, node_id: name }));
       }
       const exists = current.some((one) => isSelected(subject, one));
-      if (kind === 'service' ? previous || isSearch : !exists) sought.push(subject);
+      if (kind === 'service' ? previous || isSearch(query) : !exists) sought.push(subject);
       else if (!exists) return tasksOf(lastRun(await readRecords(context, 'job-run', [name])));
       return [];
     };
@@ -153,7 +160,13 @@ export class LogReader {
       if (startedAt === undefined) return this.#read(instance, key, first, source);
       // A job can have thousands of previous instances, and an agent serves few requests at once.
       await source.waitUntil(parseTimestamp(startedAt) ?? 0);
-      return this.#read(instance, key, { ...first, follow: false }, source);
+      const count = (change: number): void => void this.#open.set(node_id, (this.#open.get(node_id) ?? 0) + change);
+      if (this.#open.get(node_id) === mostOpen)
+        throw new PhotonError('too_many_requests', `${node_id} has more than ${mostOpen} instances of this time`, {
+          next: 'Select fewer services',
+        });
+      count(1);
+      return this.#read(instance, key, { ...first, follow: false }, source).finally(() => count(-1));
     };
     this.#reading.set(name, read().catch(fail).finally(source.close));
   }
@@ -172,10 +185,12 @@ export class LogReader {
         for await (const items of agents.logs(instance, query, signal)) {
           inTime();
           for (const item of items) {
+            // An older agent ignores `until`.
+            if ('time' in item && (parseTimestamp(item.time) ?? 0) > (query.untilMs ?? Infinity)) continue;
             await source.put(item);
             if (signal.aborted) return;
             if (!('at' in item)) continue;
-            hasMore = true;
+            hasMore = this.#hasLines = true;
             query = continued(query, item.at);
           }
           inTime = clock.deadline(mostSilentMs, source.live);
@@ -199,6 +214,10 @@ export class LogReader {
       await clock.sleep(againMs, signal).catch(() => undefined);
     }
   }
+}
+
+function isSearch({ grep, sinceMs, untilMs }: LogQuery): boolean {
+  return (grep ?? sinceMs ?? untilMs) !== undefined;
 }
 
 function continued({ sinceMs: _since, tail: _tail, ...rest }: LogQuery, after: string): LogQuery {

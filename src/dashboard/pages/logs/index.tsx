@@ -19,6 +19,7 @@ interface LogsProps {
 
 const liveTail = 300;
 const mostMissing = 5;
+const limits = 'By default, nodes keep the last 16 to 32 MB of an instance, and for three days after its end.';
 
 export function ServiceLogs({ service: { name } }: { service: { name: string } }) {
   const ids = useRecords('instance', name).data?.map(({ instance_id: id }) => id) ?? [];
@@ -92,7 +93,7 @@ function Lines({ selection, prefix }: { selection: Selection; prefix: string }) 
   useLayoutEffect(() => {
     if (isAtEnd.current) view.current?.scrollTo(0, view.current.scrollHeight);
   }, [lines]);
-  const nothing = `${isSearch ? 'No line matches' : 'No output'}${isDone ? '' : ' yet'}.`;
+  const nothing = `${isSearch ? 'No line matches' : 'No output'}${isDone ? '' : ' yet'}. ${isSearch || previous ? limits : ''}`;
   return (
     <>
       {error && <Failure error={error} />}
@@ -142,6 +143,7 @@ function Download({ selection, name }: { selection: Selection; name: string }) {
         <span className="muted" role="status">
           {saving.isPending && `Read ${count(lines, 'line')}…`}
           {saving.data === false && 'The file is incomplete. Its lines with # say why.'}
+          {saving.data === true && `The file has all that the nodes keep. ${limits}`}
         </span>
       </div>
       {saving.error && !stop.current?.signal.aborted && <Failure error={saving.error} />}

@@ -82,8 +82,10 @@ export async function download(input: Selection, name: string, onCount: (lines: 
   // A browser can keep blobs on its disk.
   const parts: Blob[] = [];
   const texts: string[] = [];
+  let hasGap = false;
   const onProgress = (event: ProgressOf<'readLogs'>): void => {
     const line = lineOf(event);
+    hasGap ||= event.type === 'dropped';
     if (!line || texts.push(`${line.from ? `${line.from.time} ${line.from.instance}` : '#'} ${printable(line.text)}\n`) < mostLines) return;
     onCount(mostLines * parts.push(new Blob(texts.splice(0))));
   };
@@ -91,5 +93,5 @@ export async function download(input: Selection, name: string, onCount: (lines: 
   const href = URL.createObjectURL(new Blob([...parts, ...texts], { type: 'text/plain' }));
   Object.assign(document.createElement('a'), { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
-  return !failed;
+  return !failed && !hasGap;
 }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import controller from '#schemas/controller.json' with { type: 'json' };
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
+import { putAlive } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
@@ -20,7 +22,7 @@ export const tour: Tour = async (ops, context) => {
   const nodes = { failing: { conditions: [failure] }, fine: {}, lost: {}, private: { policy: { logs: false } } };
   for (const [id, more] of Object.entries(nodes)) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', api_port: 9102, ...more });
-    if (id !== 'lost') await putAs(context, keyOf('demo', 'liveness', id), { session: 'b7b0c7d4' });
+    if (id !== 'lost') await putAlive(context, id);
   }
   const { problems, receiver: second } = await ops.logForwardingStatus(context);
   assert.deepEqual(second, { ...first, host: 'other.example' });
@@ -28,6 +30,8 @@ export const tour: Tour = async (ops, context) => {
     problems.map(({ node_id: id }) => id),
     ['failing', 'lost', 'private'],
   );
+  await putAs(context, keyOf('demo', 'controller', 'c-4b1e90aa'), { ...controller.examples[0], version: '99.0.0' });
+  assert.match(JSON.stringify(await ops.logForwardingStatus(context)), /"fine","message":"its agent is older/);
 
   assert.deepEqual(await ops.disableLogForwarding(context), { changed: true });
   assert.deepEqual(await ops.disableLogForwarding(context), { changed: false });

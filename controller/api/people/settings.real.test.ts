@@ -117,6 +117,10 @@ test('a service of a stack gets a database on a new server, and a restore gets t
   });
   await checkAccessible(page);
   await act(page, 'Cancel the change');
+  const backup = { service: 'main', slot: '0', node_id: 'n1', sources: ['main-data'], repository: 'demo/_/main/0', created_at: at };
+  await api.put(keyOf('demo', 'backup', 'main', '0'), { ...backup, snapshots: [{ id: '4bba301e', target: 'far', at }] });
+  await button('Restore').click();
+  await dialog().getByText('All databases of main go back to this backup. This affects shop-web').waitFor();
   assert.equal((await getRecord(api, 'database-change', 'main'))?.cancelled, true);
 });
 

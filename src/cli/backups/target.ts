@@ -20,9 +20,10 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
     .option('--host-key <key>', 'public key of the SFTP server, such as "ssh-ed25519 AAAA…"')
     .option('--min-retention <days>', 'keep the first backup of so many days, whatever a service says; 7 for a new target', wholeNumber)
     .option('--force', 'change the location of a target that has backups, after you have copied them', false)
-    .run(async (context, name, location, { force, hostKey, minRetention, region }) => {
+    .option('--keep-keys', 'change the options of a target, and read no keys', false)
+    .run(async (context, name, location, { force, hostKey, keepKeys, minRetention, region }) => {
       const given = { location, hostKey, region };
-      const keys = await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
+      const keys = keepKeys ? { keepKeys } : await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
       const added = await context.ops.addBackupTarget({ name, force, minRetentionDays: minRetention, ...given, ...keys });
       const note = storageOf(given).type === 'directory' ? staysOnNode : '';
       if (added.excluded.length > 0)

@@ -40,6 +40,7 @@ test('db attach gives a service the URL of a new database, and db detach keeps t
   const databases = async () => (await listDatabases(context))[0]?.databases.map(({ database, services }) => [database, services]);
   assert.equal(await ctl(context, 'db', 'attach', 'main', 'web', '--env', 'URL', '--name', 'shop'), 0);
   assert.deepEqual(await databases(), [['app_shop', ['web']]]);
+  await assert.rejects(ctl(context, 'db', 'attach', 'main', 'web', '--env', 'URL'), /URL has the database shop on main/);
   await assert.rejects(ctl(context, 'db', 'detach', 'web'), /DATABASE_URL/);
   assert.equal(await ctl(context, 'db', 'detach', 'web', '--env', 'URL'), 0);
   assert.deepEqual(await databases(), [['app_shop', []]]);

@@ -68,12 +68,12 @@ export function addJoinCommands(node: Command, env: Environment, join: () => Pro
     .helpOption(false)
     .allowUnknownOption()
     .action(join);
-  newNodeOptions(node.command('approve <machine>').description('approve a machine that asks to join without a token')).run(
-    async (context, machine, options) => {
+  newNodeOptions(node.command('approve <machine>').description('approve a machine that asks to join without a token'))
+    .option('--key <sha256>', 'only if it has this key, which the machine has printed')
+    .run(async (context, machine, options) => {
       const result = await context.ops.approveMachine({ machine, ...options });
       printChange(context, result, { done: `approved: it joins as node/${result.node_id}`, already: '' });
-    },
-  );
+    });
   node
     .command('reject <machine>')
     .description('reject a machine that asks to join')

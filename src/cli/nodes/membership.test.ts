@@ -143,7 +143,8 @@ test('a waiting machine is admitted as a declared node, or rejected', async () =
   assert.deepEqual([decision, decided_by, node_id, roles], ['approved', 'anna@ops-1', 'web-7.example', ['worker']]);
   // The second machine with this hostname is a different one.
   await assert.rejects(ctl(context, 'node', 'approve', 'm2'), refused('identity_taken', /record exists already.*--node web-7\.example/));
-  await ctl(context, 'node', 'approve', 'm2', '--node', 'web-8');
+  await assert.rejects(ctl(context, 'node', 'approve', 'm2', '--key', 'e'.repeat(64)), refused('conflict', /another key/));
+  await ctl(context, 'node', 'approve', 'm2', '--node', 'web-8', '--key', `sha256:${'d'.repeat(64)}`);
   await ctl(context, 'node', 'approve', 'm1');
   await ctl(context, 'status');
   assert.match(context.printed.out, /cluster: machine_waiting: 1 machine asked to join without a token\n +do: .*node list --pending\n$/);

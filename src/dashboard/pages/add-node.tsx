@@ -65,6 +65,7 @@ function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf
   const version = useRecords('controller').data?.[0]?.version;
   const token = useRecords('join-token', id);
   const node = token.data?.[0]?.used?.[0]?.node_id;
+  const isActive = useRecords('node').data?.some((one) => one.node_id === node && one.state === 'active');
   return (
     <>
       {warnings.map((text) => (
@@ -85,8 +86,8 @@ function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf
         {node === undefined ? (
           <Status tone="busy">Waiting for the machine</Status>
         ) : (
-          <Status tone="good">
-            <Link href={`/nodes/${node}`}>{node} has joined</Link>
+          <Status tone={isActive ? 'good' : 'busy'}>
+            <Link href={`/nodes/${node}`}>{isActive ? `${node} has joined` : `Waiting for the agent of ${node}`}</Link>
           </Status>
         )}
       </p>
@@ -134,9 +135,9 @@ function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, 
           label="Approve"
           title={`Approve ${printable(hostname)}`}
           operation="approveMachine"
-          input={{ ...input, machine }}
+          input={{ ...input, machine, key }}
           changes={decided('approved')}
-          command={ctl('node', 'approve', machine, ...words)}
+          command={ctl('node', 'approve', machine, '--key', key, ...words)}
           isIncomplete={!isCompared}
           onOpen={() => setCompared(false)}
           onClose={onClose}

@@ -25,6 +25,8 @@ export interface NewBackupTarget extends NewStorage {
   minRetentionDays?: number | undefined;
   /** The caller confirms that a new location has the backups of the previous one. */
   force?: boolean;
+  /** The target has this location already, and keeps its keys. */
+  keepKeys?: boolean;
 }
 
 export interface ListedBackupTarget extends BackupStorage {
@@ -52,7 +54,7 @@ export interface AddedBackupTarget {
 export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
   const { minRetentionDays: days, name } = input;
   const storage = storageOf(input);
-  const keys: TargetKeys = parseTargetKeys(storage.type, input);
+  const keys: TargetKeys | undefined = input.keepKeys ? undefined : parseTargetKeys(storage.type, input);
   const record = validated('backup-target', {
     name,
     storage,
@@ -62,8 +64,13 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
   await checkExists(context);
   const { exclude: excluded = [] } = (await readValid(context, 'cluster', [])).record.backup ?? {};
   const previous = (await readRecord(context, 'backup-target', [name])) ?? record;
+  if (!keys && (previous === record || previous.storage.location !== storage.location))
+    throw new PhotonError('invalid_argument', 'a new location needs its keys', {
+      where: `backup-target/${name}`,
+      next: 'Leave out --keep-keys',
+    });
   if (!input.force && previous.storage.location !== storage.location) await refuseToLeaveBackups(context, name, previous.storage);
-  await withSecrets(context, (secrets) => secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }));
+  if (keys) await withSecrets(context, (secrets) => secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }));
   await writeNamed(context, 'backup-target', name, encodeRecord({ ...previous, ...record, created_at: previous.created_at }));
   return { name, excluded };
 }

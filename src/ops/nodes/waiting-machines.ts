@@ -36,12 +36,12 @@ export async function listPendingMachines(
 
 /**
  * Approves a machine under the id `node_id`, and creates the node's record if there is none. Throws `invalid_argument`, `not_found`,
- * `invalid_record`, `already_exists` if the machine has joined, and `identity_taken`.
+ * `invalid_record`, `already_exists` if the machine has joined, `identity_taken`, and `conflict` unless it has the SHA-256 in `key`.
  * @role operator, changes
  */
 export async function approveMachine(
   context: OpContext,
-  input: NewNodeOptions & { machine: string },
+  input: NewNodeOptions & { machine: string; key?: string | undefined },
 ): Promise<Changed & { node_id: string }> {
   const { clock, operator, clusterId } = context;
   const machineId = idOf('waiting-machine', input.machine);
@@ -49,6 +49,11 @@ export async function approveMachine(
   const { roles = [], labels = {}, replace = false } = input;
   return retryOnConflict(async () => {
     const { key, modRevision, record } = await readUndecided(context, machineId);
+    if (input.key !== undefined && input.key.replace(/^sha256:/, '') !== record.key_sha256)
+      throw new PhotonError('conflict', 'it has another key than the one that you have compared; nothing was written', {
+        where: `waiting-machine/${machineId}`,
+        next: 'Compare its present key: photoncloud-ctl node list --pending',
+      });
     const nodeId = requested ?? record.node_id ?? nodeIdOf(record.hostname) ?? machineId;
     const nodeKey = keyOf(clusterId, 'node', nodeId);
     const named = requested !== undefined || record.node_id !== undefined || replace;

@@ -4,7 +4,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Deployment, Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
-import { requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
+import { requestedDatabasesOf, shortNameOf, urlSecretOf } from '#model/databases/requests.ts';
 import { isServiceVariable, serviceVariable } from '#model/stacks/rules.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
@@ -93,6 +93,15 @@ function checkChanges(service: Service, { databases, domains, variables }: AllCh
   for (const { env = '', name: secret } of run?.secrets ?? [])
     if (typeof ownField(variables, env) === 'string' && ownField(databases, env) !== null)
       throw refusal(service, `${env} comes from the secret ${secret}`, 'Change that secret, or take the database from the service');
+  for (const { env, name: present, server } of requestedDatabasesOf(service)) {
+    const asked = ownField(databases, env) as AllChanges['databases'][string];
+    if (asked && (asked.server !== server || (asked.name ?? shortNameOf(service)) !== present))
+      throw refusal(
+        service,
+        `${env} has the database ${present} on ${server}, which the app would lose`,
+        `Choose another environment variable, or first detach it: photoncloud-ctl db detach ${name} --env ${env}`,
+      );
+  }
   for (const [host, domain] of Object.entries(domains)) {
     checkHostName(host);
     if (domain && service.kind === 'job') throw refusal(service, 'a job has no domains');

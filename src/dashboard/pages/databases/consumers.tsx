@@ -88,13 +88,13 @@ export function CreateDatabase(given: { service?: Service; server?: string }) {
           ))}
         <TextField
           label="Environment variable"
-          hint="It gets the connection string, in place of any present value. A new database is empty."
+          hint="It gets the connection string, in place of any present value."
           required
           {...bind('env')}
         />
         <TextField
           label="Name of the database"
-          hint="Services of a stack share a database of the same name."
+          hint="A new name gives an empty database; one that the stack has on this server is shared."
           placeholder="That of the service"
           {...nameRule}
           {...bind('name')}

@@ -93,13 +93,7 @@ function CreateServer({ isFirst }: { isFirst: boolean }) {
           onChange={({ target: { value } }) => set({ engine: value, image: value })}
         />
         <TextField label="Image" hint="Change it for another version, or your own registry." required {...bind('image')} />
-        <TextField
-          label="Stack"
-          placeholder="None: all stacks can share it"
-          required={own !== undefined}
-          {...nameRule}
-          {...bind('stack')}
-        />
+        <TextField label="Stack" placeholder="None" required={own !== undefined} {...nameRule} {...bind('stack')} />
         <TextField label="CPU in millicores" type="number" min={1} required {...bind('cpu')} />
         <TextField label="Memory in MiB" type="number" min={1} required {...bind('memory')} />
       </div>

@@ -16,7 +16,7 @@ const describe = ({ from, until }: Server['windows'][number]): string =>
 export function RestoreWindows(server: Server) {
   const { archive_problems: problems, windows } = server;
   return (
-    <Section title="Restore window" actions={windows.length > 0 && <Restore {...server} />}>
+    <Section title="Restore window" note="Operators can restore to any time in it" actions={windows.length > 0 && <Restore {...server} />}>
       {problems.map((text) => (
         <Notice key={text} tone="warn" title={<Sentence text={printable(text)} />} />
       ))}
@@ -38,28 +38,33 @@ export function RestoreWindows(server: Server) {
 /** Values of the field "Restore" that no database has as its name. */
 const [whole, copy] = ['*', '+'];
 
-function changesOf(one: Server, scope: string, target: string): Change[] {
-  if (scope === copy) return [{ subject: `service/${target}`, action: 'create', notes: [`${one.server} and its apps stay as they are`] }];
+function changeFor(one: Server, scope: string, as: string): Change {
+  const target = one.stack === undefined ? as : `${one.stack}-${as}`;
+  if (scope === copy) return { subject: `service/${target}`, action: 'create', notes: [`${one.server} and its apps stay as they are`] };
   const consumers = scope === whole ? consumersOf(one) : (one.databases.find(({ database }) => database === scope)?.services ?? []);
   const notes = [
     scope === whole ? 'the server restarts; its present data is kept as another volume' : 'the present database is kept under another name',
     `later writes are only in that data. This affects ${consumers.join(', ') || 'no service'}`,
   ];
-  return [{ subject: scope === whole ? `service/${one.server}` : `database ${scope}`, action: 'update', notes }];
+  return { subject: scope === whole ? `service/${one.server}` : `database ${scope}`, action: 'update', notes };
 }
 
 function Restore(one: Server) {
-  const { databases, server, stack, state, windows } = one;
+  const { databases, server, state, windows } = one;
   const [, navigate] = useLocation();
-  const { bind, reset, values } = useFields({ time: localValue(windows.at(-1)?.until, true), scope: whole, as: '' });
+  const { bind, reset, values } = useFields({ time: localValue(windows.at(-1)?.until, true), scope: '', as: '' });
   const [isOff, setOff] = useState(false);
   const [started, setStarted] = useState<ResultOf<'startDatabaseRestore'>>();
   const { scope, time } = values;
   const at = Number.isNaN(Date.parse(time)) ? '' : new Date(time).toISOString();
+  // With its offset: the field is ambiguous in the hour that repeats when daylight saving time ends.
+  const differences =
+    at === '' ? [] : [{ path: 'data as of', after: new Date(at).toLocaleString(undefined, { timeZoneName: 'longOffset' }) }];
   const mayBeLost = scope === whole && state !== 'ready';
   const [as, database] = [scope === copy ? values.as : undefined, scope === whole || scope === copy ? undefined : scope];
   const isMachineOff = mayBeLost && isOff;
   const scopes = [
+    { value: '', label: 'Choose…' },
     { value: whole, label: 'The whole server' },
     ...databases.map((it) => ({ value: it.database, label: `Only the database ${it.database}` })),
     { value: copy, label: 'Into a new server' },
@@ -71,9 +76,9 @@ function Restore(one: Server) {
       title={`Restore ${server} to a point in time`}
       operation="startDatabaseRestore"
       input={{ server, at, as, database, isMachineOff }}
-      changes={changesOf(one, scope, stack === undefined ? values.as : `${stack}-${values.as}`)}
+      {...(scope !== '' && { changes: [{ ...changeFor(one, scope, values.as), differences }] })}
       command={ctl('db', 'restore', server, ...flags({ at, as, database, 'machine-is-off': isMachineOff }))}
-      isIncomplete={at === ''}
+      isIncomplete={at === '' || scope === ''}
       onOpen={() => {
         reset();
         setOff(false);

@@ -1,5 +1,5 @@
 // One database server: its state, databases and backups, and the changes that the controller carries out.
-import { Link } from 'wouter';
+import { Link, useLocation } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { Problems, ServiceLinks, serviceOf } from '#dashboard/pages/subjects.tsx';
 import { Backups } from '#dashboard/pages/volumes/backups.tsx';
@@ -67,7 +67,10 @@ function Details(server: Server) {
         />
       </Section>
       <RestoreWindows {...server} />
-      <Backups service={name} />
+      <Backups
+        service={name}
+        warning={`All databases of ${name} go back to this backup. This affects ${consumersOf(server).join(', ') || 'no service'}`}
+      />
       <Moves service={name} />
       <AllowedStacks {...server} />
     </>
@@ -106,6 +109,7 @@ function Change({ change, problem, server, stack }: Server) {
 function ServerActions(one: Server) {
   const { image: before, server, stack } = one;
   const { bind, reset, values } = useFields({ image: before });
+  const [, navigate] = useLocation();
   const image = values.image.trim();
   const notes = ['the server is down while its data is dumped and loaded into a new volume; the previous volume stays'];
   return (
@@ -138,6 +142,19 @@ function ServerActions(one: Server) {
       >
         <TextField label="Image" required {...bind('image')} />
       </Action>
+      {consumersOf(one).length === 0 && (
+        <Action
+          label="Delete"
+          look="danger"
+          title={`Delete ${server}`}
+          operation="deleteRecords"
+          input={{ kind: 'service', ids: [server] }}
+          stack={stack}
+          changes={[{ subject: `service/${server}`, action: 'delete', notes: ['it stops; its data stays in its volume'] }]}
+          command={ctl('delete', 'service', server)}
+          onDone={() => navigate('/databases')}
+        />
+      )}
     </>
   );
 }

@@ -95,7 +95,12 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
       title="Add an alert channel"
       operation="addAlertChannel"
       input={{ name, format, url, from, to, delayS }}
-      changes={[{ ...change, notes: ['its URL is stored as a secret that no user can read; afterwards, send a test'] }]}
+      changes={[
+        {
+          ...change,
+          notes: [`its URL is ${before ? 'replaced, and ' : ''}stored as a secret that no user can read; afterwards, send a test`],
+        },
+      ]}
       command={ctl('alert', 'add', name || 'NAME', ...flags({ format, from, to, delay: `${delayS}s` }))}
       onClose={reset}
     >

@@ -60,7 +60,7 @@ export function BackupTargets() {
           ]}
         />
       </Section>
-      {isOperator && <Recovery />}
+      {isOperator && targets.data && <Recovery targets={targets.data} />}
     </>
   );
 }
@@ -88,7 +88,7 @@ function Saved({ excluded, name }: ResultOf<'addBackupTarget'>) {
   return (
     <>
       <p role="status">
-        The target {name} is saved. {error ? 'Its test has failed: correct it with Change, or remove it.' : !data && 'Testing it…'}
+        The target {name} is saved. {error ? 'Its test has failed: correct it with Change.' : !data && 'Testing it…'}
       </p>
       {error ? <Failure error={error} /> : data && <Tested {...data} />}
       {excluded.length > 0 && <Notice tone="warn" title={`Still excluded from backups: ${printable(excluded.join(', '))}`} />}
@@ -100,12 +100,16 @@ function Saved({ excluded, name }: ResultOf<'addBackupTarget'>) {
 function SaveTarget({ targets, existing }: { targets: readonly Target[]; existing?: Target }) {
   const fields = useFields(blankTarget(existing));
   const [isCopied, setCopied] = useState(false);
-  const { name, type } = fields.values;
+  const { accessKeyId, name, privateKey, secretAccessKey, type } = fields.values;
   const storage = storageOf(fields.values);
   const { hostKey, location, region } = storage;
   const before = targets.find((one) => one.name === name);
   const leftBehind = before && before.location !== location ? before.backups : 0;
   const force = leftBehind > 0 && isCopied;
+  const canKeepKeys = before?.location === location;
+  const keepKeys = canKeepKeys && accessKeyId + secretAccessKey + privateKey === '';
+  const replaced =
+    before && !keepKeys && type !== 'directory' ? ['its keys are replaced before the test; if they are wrong, backups fail'] : [];
   const note =
     type === 'directory'
       ? 'backups stay on the node that made them, so they survive neither its loss nor an intruder; S3 and SFTP do'
@@ -122,15 +126,22 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
       {...(!existing && { look: 'primary' })}
       title={existing ? `Change the target ${name}` : 'Add a backup target'}
       operation="addBackupTarget"
-      input={{ name, force, ...storage }}
-      changes={[{ ...change, notes: [note] }]}
-      command={ctl('backup', 'target', 'add', name || 'NAME', location || 'LOCATION', ...flags({ region, 'host-key': hostKey, force }))}
+      input={{ name, force, keepKeys, ...storage }}
+      changes={[{ ...change, notes: [...replaced, note] }]}
+      command={ctl(
+        'backup',
+        'target',
+        'add',
+        name || 'NAME',
+        location || 'LOCATION',
+        ...flags({ region, 'host-key': hostKey, force, 'keep-keys': keepKeys }),
+      )}
       isIncomplete={leftBehind > 0 && !isCopied}
       onOpen={reset}
       onClose={reset}
       showResult={(added) => <Saved {...added} />}
     >
-      <TargetFields {...fields} isNamed={existing !== undefined} />
+      <TargetFields {...fields} isNamed={existing !== undefined} canKeepKeys={canKeepKeys} />
       {leftBehind > 0 && (
         <CheckField
           label={`I have copied its ${count(leftBehind, 'backup')} to the new location`}
@@ -163,14 +174,14 @@ function RemoveTarget({ backups, name, services }: Target) {
   );
 }
 
-function Recovery() {
+function Recovery({ targets }: { targets: readonly Target[] }) {
   const controllers = useRecords('controller');
   return (
     <Section title="Backup of the cluster" note="Its records and keys, which open all other backups">
       <Loaded query={controllers}>
         {(found) => (
           <div className="card padded column">
-            <ClusterBackup backups={found.flatMap(({ backup }) => backup ?? [])} />
+            <ClusterBackup controllers={found} targets={targets} />
             <p>
               To restore everything after all machines are lost, keep three things outside of the cluster: the location of the oldest S3 or
               SFTP target, its keys, and the <strong>recovery key</strong>. The installer has printed that key once; it starts with{' '}
@@ -191,15 +202,21 @@ function Recovery() {
   );
 }
 
-function ClusterBackup({ backups }: { backups: readonly NonNullable<RecordOf<'controller'>['backup']>[] }) {
+/** Backups are daily. */
+const oldestMs = 26 * 3_600_000;
+
+function ClusterBackup({ controllers, targets }: { controllers: readonly RecordOf<'controller'>[]; targets: readonly Target[] }) {
+  const backups = controllers.flatMap(({ backup }) => backup ?? []).sort((a, b) => (b.at ?? '').localeCompare(a.at ?? ''));
   if (backups.length === 0) return <Status tone="warn">No controller reports a backup</Status>;
   const failed = backups.find((one) => one.failed)?.failed;
   if (failed) return <Status tone="bad">A controller could not {failed} it</Status>;
-  const { at, copied } = backups.find((one) => one.copied?.target) ?? backups.find((one) => one.copied) ?? {};
+  const saved = backups.find(({ copied }) => targets.some(({ name }) => name === copied?.target));
+  const { at = '', copied } = saved ?? backups.find((one) => one.copied && one.copied.target === undefined) ?? {};
   if (!copied) return <Status tone="warn">Not at an S3 or SFTP target yet</Status>;
+  const tone = Date.now() - Date.parse(at) < oldestMs ? 'good' : 'warn';
   return (
     <p>
-      <Status tone="good">{copied.target === undefined ? 'Copied by a command' : `Saved at ${copied.target}`}</Status> · <Time at={at} />
+      <Status tone={tone}>{saved ? `Saved at ${copied.target}` : 'Copied by a command'}</Status> · <Time at={at} />
     </p>
   );
 }

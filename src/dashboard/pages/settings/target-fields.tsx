@@ -26,7 +26,10 @@ export function storageOf({ type, location, region, accessKeyId, secretAccessKey
   };
 }
 
-export function TargetFields({ bind, isNamed, values: { type } }: ReturnType<typeof useFields<Values>> & { isNamed: boolean }) {
+type TargetFieldsProps = ReturnType<typeof useFields<Values>> & { isNamed: boolean; canKeepKeys: boolean };
+
+export function TargetFields({ bind, canKeepKeys, isNamed, values: { type } }: TargetFieldsProps) {
+  const key = canKeepKeys ? { placeholder: 'Unchanged' } : { required: true };
   return (
     <>
       <div className="fields">
@@ -36,8 +39,8 @@ export function TargetFields({ bind, isNamed, values: { type } }: ReturnType<typ
       <TextField label="Location" required {...locations[type]} {...bind('location')} />
       {type === 's3' && (
         <div className="fields">
-          <TextField label="Access key ID" required {...bind('accessKeyId')} />
-          <SecretField label="Secret key" required {...bind('secretAccessKey')} />
+          <TextField label="Access key ID" {...key} {...bind('accessKeyId')} />
+          <SecretField label="Secret key" {...key} {...bind('secretAccessKey')} />
           <TextField label="Region" placeholder="Optional" {...bind('region')} />
         </div>
       )}
@@ -51,7 +54,7 @@ export function TargetFields({ bind, isNamed, values: { type } }: ReturnType<typ
             pattern=".*(ssh|ecdsa)-\S+ AAAA.+"
             {...bind('hostKey')}
           />
-          <TextArea label="Private key" hint="Of the user on that server, without a passphrase." required {...bind('privateKey')} />
+          <TextArea label="Private key" hint="Of the user on that server, without a passphrase." {...key} {...bind('privateKey')} />
         </>
       )}
     </>

@@ -5,7 +5,7 @@ import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Field, Section } from '#dashboard/ui/layout.tsx';
+import { Empty, Field, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { ctl, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
@@ -18,8 +18,8 @@ const contents: Record<NonNullable<Backups['backup_content']>, string> = {
   files: 'Changing files; for a consistent copy, set backup.stop: true',
 };
 
-/** Without `service`: those of all services. */
-export function Backups({ service: only }: { service?: string }) {
+/** Without `service`: those of all services. `warning`: what else a restore does. */
+export function Backups({ service: only, warning }: { service?: string; warning?: string }) {
   const backups = useOperation('listBackups', {}, { watch: ['backup'] });
   return (
     <Section title="Backups" note="Readable: the node has restored its files. Verified: its databases have opened too">
@@ -43,7 +43,7 @@ export function Backups({ service: only }: { service?: string }) {
           { title: 'Kept', kind: 'detail', cell: ({ snapshots }) => snapshots.length },
           { title: 'Last', cell: ({ backup_at: at }) => <Time at={at} /> },
           { title: 'Next', kind: 'detail', cell: ({ due_at: at }) => <Time at={at} /> },
-          { title: 'Actions', kind: 'actions', cell: (one) => <Actions {...one} /> },
+          { title: 'Actions', kind: 'actions', cell: (one) => <Actions backups={one} warning={warning} /> },
         ]}
       />
     </Section>
@@ -65,7 +65,7 @@ function State({ backup_at: last, problems: [problem], readable_backup_at: reada
   return last === readable ? <Status tone="idle">Readable</Status> : <Status tone="warn">Not checked</Status>;
 }
 
-function Actions(backups: Backups) {
+function Actions({ backups, warning }: { backups: Backups; warning: string | undefined }) {
   const [chosen, setChosen] = useState<string>();
   const { snapshots, stack } = backups;
   const [slots, snapshot] = [slotOf(backups), chosen ?? snapshots[0]?.id];
@@ -119,6 +119,7 @@ function Actions(backups: Backups) {
             command={ctl('backup', 'restore', slots, snapshot)}
             {...common('the service stops, and starts on the backup; its present data is kept as another volume')}
           >
+            {warning !== undefined && <Notice tone="warn" title={warning} />}
             {choice}
           </Action>
         </>

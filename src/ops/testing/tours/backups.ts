@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
@@ -25,6 +26,11 @@ export const tour: Tour = async (ops, context) => {
   assert.deepEqual(await context.store.list(''), before);
   await ops.addBackupTarget(context, { ...target, minRetentionDays: 30 });
   await ops.addBackupTarget(context, target);
+  const [kept, keys] = [{ name: 'far', location: target.location, keepKeys: true }, await readRecords(context, 'secret')];
+  await ops.addBackupTarget(context, { ...kept, region: 'eu' });
+  assert.deepEqual(await readRecords(context, 'secret'), keys);
+  for (const other of [{ name: 'new' }, { location: 'https://other.example/bucket' }])
+    await assert.rejects(ops.addBackupTarget(context, { ...kept, ...other }), /needs its keys/);
   assert.equal((await ops.listBackupTargets(context))[0]?.min_retention_days, 30);
   assert.ok(!JSON.stringify(await context.store.list('')).includes('swordfish'));
 

@@ -126,13 +126,13 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   authorities?.close();
 }
 
-function stateFile({ cluster, state_dir: dir }: ControllerSettings, name: string, extension: string): string | undefined {
-  return dir === undefined ? undefined : join(dir, `${name}-${cluster.cluster_id}.${extension}`);
-}
-
 function openEventLog(settings: ControllerSettings, log: Log): EventLog | undefined {
   const path = stateFile(settings, 'events', 'db');
-  return path === undefined ? undefined : new EventLog({ path, clock: systemClock, log });
+  return path === undefined ? undefined : new EventLog({ path, clusterId: settings.cluster.cluster_id, clock: systemClock, log });
+}
+
+function stateFile({ cluster, state_dir: dir }: ControllerSettings, name: string, extension: string): string | undefined {
+  return dir === undefined ? undefined : join(dir, `${name}-${cluster.cluster_id}.${extension}`);
 }
 
 function networkOf({ api, cluster }: ControllerSettings, { store, endpoints }: Pick<ApiParts, 'store' | 'endpoints'>): NodeNetwork {

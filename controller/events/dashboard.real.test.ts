@@ -7,6 +7,7 @@ import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browse
 import { keyOf, leaderKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
+import { gapEvent } from '#plan/explain/past-events.ts';
 import { getRecord } from '#store/read.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
 import { linkOf } from '#controller/api/people/testing/logins.ts';
@@ -123,6 +124,20 @@ test('advice leads to an action or to the editor of a record, and nothing change
   await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click();
   await page.getByText('The cluster has accepted it').waitFor();
   assert.equal((await getRecord(api, 'service', 'plain'))?.protocol, 'http');
+});
+
+test('a service does not hide that its crashes are unknown, and the overview does not hide a gap', async () => {
+  const path = `**${operationPath('listEvents')}`;
+  await page.route(path, (route) => route.abort());
+  await page.goto(`${api.url()}/services/shop-api`);
+  await region('Recent crashes').waitFor();
+  await page.unroute(path);
+  await api.eventLog.add([{ key: 'gap', event: gapEvent('demo', Date.now() - 3_600_000, Date.now()) }]);
+  await page.goto(api.url());
+  await region('Recent changes').getByText('could not record').waitFor();
+  await page.route(`**${operationPath('listPastProblems')}`, (route) => route.fulfill({ json: [] }));
+  await region('Recent changes').getByRole('link', { name: 'All events' }).click();
+  await region('Past problems').getByText('has a gap').waitFor();
 });
 
 test('a request that fails is not shown as no problems, even after an answer without any', async () => {

@@ -1,24 +1,21 @@
 // Copies events, deployments and audited changes from the store into the controller's event log, and records problems there.
 // Every controller does so, leader or not.
-// Guarantees: what the store still has is copied after a restart or a failed write. A longer absence is recorded as a gap. While the store
-// is unreachable, no problem ends.
+// Guarantees: what the store still has is copied after a restart or a failed write. More than 10 minutes without a complete round are
+// recorded as a gap. While the store is unreachable, that is a problem, and no other one ends.
 // Callers must: call `close`.
 import { clusterPrefix, keyOf, leaderKey, parseKey, prefixOf } from '#model/core/keys.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { explain } from '#model/explain/reasons.ts';
-import { timingsOf } from '#model/nodes/defaults.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
-import { deploymentEvents, eventOfAct, type ListedEvent, markEvent } from '#plan/explain/past-events.ts';
+import { deploymentEvents, eventOfAct, gapEvent, type ListedEvent, markEvent, storeOutage } from '#plan/explain/past-events.ts';
 import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { ClusterPorts, KeyValue, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
-import { getRecord } from '#store/read.ts';
 import { factsOf, parseOnce } from '#controller/alerts/problem-facts.ts';
-import { type EventLog, eventsPerWrite, type SourcedEvent } from './event-log.ts';
+import type { EventLog, SourcedEvent } from './event-log.ts';
 
 export interface CopierOptions extends ClusterPorts {
   eventLog: EventLog;
@@ -31,7 +28,8 @@ const roundMs = 10_000;
 const roundsPerInspection = 6;
 /** Shorter than the pause after which the dashboard asks about a change. */
 const gatherMs = 50;
-const upkeepMs = 3_600_000;
+const aliveEveryMs = 300_000;
+const roundsPerExpiry = 360;
 /** Of each audit chain, after an absence. */
 const mostActs = 2000;
 
@@ -40,12 +38,14 @@ export class EventCopier {
   readonly #heads: Mirror;
   readonly #timers: Timer[];
   readonly #turns = new KeyedMutex();
-  /** The keys that have changed since they were copied. */
-  readonly #pending = new Set<string>();
+  /** By key: what has changed since it was copied. */
+  readonly #pending = new Map<string, KeyValue>();
   #gathering: Timer | undefined;
   #round: Promise<void> | undefined;
   #access: ProblemFacts['access'];
+  /** Since the start or the last gap. */
   #rounds = 0;
+  #wasLive = true;
   #isFailing = false;
 
   constructor(options: CopierOptions) {
@@ -70,7 +70,7 @@ export class EventCopier {
   #note(key: string, kv: KeyValue | undefined): void {
     const kind = parseKey(this.#options.clusterId, key)?.kind;
     if (!kv || (kind !== 'event' && kind !== 'stack')) return void this.#pending.delete(key);
-    this.#pending.add(key);
+    this.#pending.set(key, kv);
     if (this.#isFailing) return;
     this.#gathering ??= this.#options.clock.after(gatherMs, () => {
       this.#gathering = undefined;
@@ -92,95 +92,88 @@ export class EventCopier {
   /** Asks the store outside a turn: neither new events nor `close` wait for a slow one. */
   async #runRound(): Promise<void> {
     const { clock, clusterId, eventLog, inspect, log, mirror } = this.#options;
-    if (mirror.state() !== 'live') return;
+    const wasLive = this.#wasLive;
+    this.#wasLive = mirror.state() === 'live';
+    if (!this.#wasLive) return wasLive ? undefined : this.#attempt(() => eventLog.setProblems([storeOutage], { isPartial: true }));
     if (this.#rounds++ % roundsPerInspection === 0) this.#access = await inspect().catch(() => this.#access);
     const acts = await this.#readActs().catch((err: unknown) => log.debug({ err }, 'could not read the audit log; retrying'));
     if (this.#timers.length === 0) return;
     await this.#attempt(async () => {
-      await this.#upkeep();
       await this.#copyEvents();
-      if (acts && Object.keys(acts.positions).length > 0) await eventLog.add(acts.events, acts.positions);
-      const facts = factsOf(clusterId, mirror, {
-        leader: mirror.get(leaderKey(clusterId))?.value,
-        nowMs: clock.now(),
-        access: this.#access,
-      });
+      if (acts) await eventLog.add(acts.events, acts.positions);
+      const leader = mirror.get(leaderKey(clusterId))?.value;
+      const facts = factsOf(clusterId, mirror, { leader, nowMs: clock.now(), access: this.#access });
       await eventLog.setProblems(findProblems(facts).filter(({ severity }) => severity !== 'notice'));
+      await this.#noteAlive();
+      if (this.#rounds % roundsPerExpiry === roundsPerExpiry - 1) await eventLog.expire();
     });
   }
 
-  #record<K extends Kind>(kind: K, key: string): RecordByKind[K] | undefined {
-    const kv = this.#options.mirror.get(key);
+  #record<K extends Kind>(kind: K, kv: KeyValue | undefined): RecordByKind[K] | undefined {
     const parsed = kv && parseOnce(this.#options.clusterId, kv);
     return parsed && validRecordsOf([parsed], kind)[0];
   }
 
-  /** Returns a service, and its stack. A deleted one stays with its stack. */
-  #find(name: string) {
-    const service = this.#record('service', keyOf(this.#options.clusterId, 'service', name));
-    return { service, stack: service ? service.stack : this.#options.eventLog.lastStackOf(name) };
+  /** Returns the service that had a name when `source` was written, and its stack. A deleted one stays with its stack. */
+  #find(name: string, source: KeyValue) {
+    const { clusterId, eventLog, mirror } = this.#options;
+    const kv = mirror.get(keyOf(clusterId, 'service', name));
+    // An earlier service of this name may have been in another stack.
+    if (kv && kv.createRevision > source.modRevision) return {};
+    const service = this.#record('service', kv);
+    return { service, stack: service ? service.stack : eventLog.lastStackOf(name) };
   }
 
-  #withStack(event: ListedEvent): ListedEvent {
+  #withStack(event: ListedEvent, source: KeyValue): ListedEvent {
     const name = event.kind === 'service' ? event.id : event.service;
-    const stack = name === undefined ? undefined : this.#find(name).stack;
+    const stack = name === undefined ? undefined : this.#find(name, source).stack;
     return stack === undefined ? event : { ...event, stack };
   }
 
-  #eventsOf(key: string): SourcedEvent[] {
-    const [event, stack] = [this.#record('event', key), this.#record('stack', key)];
-    if (stack) return deploymentEvents(stack).map((one) => ({ key: `${key}/${one.first_at}`, event: one }));
-    const node = parseKey(this.#options.clusterId, key)?.ids['node_id'];
-    return event ? [{ key, node, event: this.#withStack(markEvent(event, node)) }] : [];
+  #eventsOf(kv: KeyValue): SourcedEvent[] {
+    const [event, stack] = [this.#record('event', kv), this.#record('stack', kv)];
+    if (stack) return deploymentEvents(stack).map((one) => ({ key: `${kv.key}/${one.first_at}`, event: one }));
+    const node = parseKey(this.#options.clusterId, kv.key)?.ids['node_id'];
+    return event ? [{ key: kv.key, node, event: this.#withStack(markEvent(event, node), kv) }] : [];
   }
 
   async #copyEvents(): Promise<void> {
-    // A node that keeps writing must not keep this turn.
-    for (const keys = [...this.#pending]; keys.length > 0; ) {
-      const [taken, events]: [string[], SourcedEvent[]] = [[], []];
-      for (const key of keys) {
-        taken.push(key);
-        if (events.push(...this.#eventsOf(key)) >= eventsPerWrite) break;
-      }
-      for (const key of keys.splice(0, taken.length)) this.#pending.delete(key);
-      await this.#options.eventLog.add(events).catch((thrown: unknown) => {
-        for (const key of taken) this.#pending.add(key);
-        throw thrown;
-      });
-    }
+    const taken = [...this.#pending.values()];
+    await this.#options.eventLog.add(taken.flatMap((kv) => this.#eventsOf(kv)));
+    for (const kv of taken) if (this.#pending.get(kv.key) === kv) this.#pending.delete(kv.key);
   }
 
-  /** Reads the next audit records of each chain, as far as one write takes their events. */
+  /** Reads the new audit records of each chain. */
   async #readActs(): Promise<{ events: SourcedEvent[]; positions: Record<string, number> }> {
-    const { clusterId, eventLog } = this.#options;
+    const { clusterId, eventLog, mirror, store } = this.#options;
     const [events, positions]: [SourcedEvent[], Record<string, number>] = [[], {}];
-    const heads = [...this.#heads.entries(prefixOf(clusterId, 'audit-head'))].flatMap((kv) => parseOnce(clusterId, kv) ?? []);
-    for (const { seq: newest, writer } of validRecordsOf(heads, 'audit-head')) {
+    const heads = [...this.#heads.entries(prefixOf(clusterId, 'audit-head'))].flatMap((kv) => this.#record('audit-head', kv) ?? []);
+    for (const { seq: newest, writer } of heads) {
+      const read = eventLog.position(writer) ?? 0;
       // A restored store has an earlier end.
-      const read = Math.min(eventLog.position(writer) ?? 0, Number(newest));
-      if (read < (eventLog.position(writer) ?? 0)) positions[writer] = read;
-      for (let seq = Math.max(read, Number(newest) - mostActs) + 1; seq <= Number(newest) && events.length < eventsPerWrite; seq++) {
-        const act = await getRecord(this.#options, 'audit-record', writer, String(seq).padStart(10, '0'));
-        const { service, stack = '' } = act?.subject.startsWith('service/') ? this.#find(act.subject.slice('service/'.length)) : {};
-        const event = act && eventOfAct(act, service, this.#record('stack', prefixOf(clusterId, 'stack') + stack));
-        if (event) events.push({ key: `audit/${writer}/${seq}`, event: this.#withStack(event) });
-        positions[writer] = seq;
+      if (read !== Number(newest)) positions[writer] = Number(newest);
+      for (let seq = Math.max(read, Number(newest) - mostActs) + 1; seq <= Number(newest); seq++) {
+        const { kv } = await store.get(keyOf(clusterId, 'audit-record', writer, String(seq).padStart(10, '0')));
+        const act = this.#record('audit-record', kv);
+        if (!kv || !act) continue;
+        const { service, stack = '' } = act.subject.startsWith('service/') ? this.#find(act.subject.slice('service/'.length), kv) : {};
+        const event = eventOfAct(act, service, this.#record('stack', mirror.get(prefixOf(clusterId, 'stack') + stack)));
+        if (event) events.push({ key: `audit/${writer}/${seq}`, event: this.#withStack(event, kv) });
       }
     }
     return { events, positions };
   }
 
-  /** Once an hour, notes that this controller is copying, and deletes old entries. */
-  async #upkeep(): Promise<void> {
-    const { clock, clusterId, eventLog } = this.#options;
-    const [nowMs, aliveMs, meta] = [clock.now(), eventLog.position('alive'), this.#record('cluster', keyOf(clusterId, 'cluster'))];
-    if (aliveMs !== undefined && Math.abs(nowMs - aliveMs) < upkeepMs) return;
+  /** Saves the time of a complete round, and the gap before it. */
+  async #noteAlive(): Promise<void> {
+    const { clock, clusterId, eventLog, mirror } = this.#options;
+    const [nowMs, aliveMs] = [clock.now(), eventLog.position('alive')];
+    if (aliveMs !== undefined && Math.abs(nowMs - aliveMs) < aliveEveryMs) return;
+    const meta = this.#record('cluster', mirror.get(keyOf(clusterId, 'cluster')));
     const fromMs = aliveMs ?? parseTimestamp(meta?.created_at ?? '') ?? nowMs;
-    const toMs = nowMs - Math.max(1000 * timingsOf(meta).events_ttl_s, aliveMs === undefined ? 0 : 2 * upkeepMs);
-    const times = { count: 1, first_at: timestamp(fromMs), last_at: timestamp(toMs) };
-    const event = { kind: 'cluster', id: clusterId, ...explain('history_gap'), ...times, mark: 'gap' } as const;
-    await eventLog.add(fromMs < toMs ? [{ key: `gap/${fromMs}`, event }] : [], { alive: nowMs });
-    // A gap may be a wrong clock, which has an hour to be corrected.
-    if (fromMs >= toMs) await eventLog.expire();
+    const isGap = nowMs - fromMs > 2 * aliveEveryMs;
+    await eventLog.add(isGap ? [{ key: `gap/${fromMs}`, event: gapEvent(clusterId, fromMs, nowMs) }] : [], { alive: nowMs });
+    // A gap may be a wrong clock, which has an hour to be corrected before entries expire.
+    if (isGap) this.#rounds = 0;
   }
 }

@@ -14,15 +14,17 @@ import { opContext, putAs } from '#ops/testing/context.ts';
 import type { ListedEvent } from '#plan/explain/past-events.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { silentLog } from '#platform/silent-log.ts';
+import { SqliteFile } from '#platform/system/sqlite.ts';
 import { openMirror } from '#store/mirror.ts';
 import { EventCopier } from './event-copier.ts';
-import { EventLog, eventsPerWrite } from './event-log.ts';
+import { EventLog } from './event-log.ts';
 
 const [minuteMs, hourMs] = [60_000, 3_600_000];
+const eventsPerWrite = 200;
 
 async function bed(t: TestContext, mostBytes = 2 ** 24) {
   const direct = opContext();
-  const { clock, store } = direct;
+  const { clock } = direct;
   const dir = await ownDirectory('run', 'events');
   const path = `${dir}/events.db`;
   const now = (): string => timestamp(clock.now());
@@ -36,7 +38,8 @@ async function bed(t: TestContext, mostBytes = 2 ** 24) {
       protocol: 'tcp',
       run: { image: 'a:1' },
     });
-  const ports = { ...direct, log: silentLog };
+  const link = direct.memory.client('controller');
+  const ports = { ...direct, store: link, log: silentLog };
   const eventLog = new EventLog({ ...ports, path, mostBytes });
   const context = { ...direct, eventLog };
   let stop = (): Promise<void> => Promise.resolve();
@@ -47,7 +50,7 @@ async function bed(t: TestContext, mostBytes = 2 ** 24) {
   });
   /** Runs a controller's copier while `during` runs. Its file is closed afterwards, as at a reboot. */
   const run = async (during: () => Promise<unknown> = () => Promise.resolve()): Promise<void> => {
-    const mirror = openMirror(store, [clusterPrefix('demo')], ports);
+    const mirror = openMirror(link, [clusterPrefix('demo')], ports);
     await mirror.ready;
     const copier = new EventCopier({ ...ports, eventLog, mirror, inspect: () => Promise.resolve(undefined) });
     stop = () => copier.close().then(() => mirror.close());
@@ -74,7 +77,7 @@ async function bed(t: TestContext, mostBytes = 2 ** 24) {
     };
     return putAs(context, reportedKeyOf('demo', 'node-1', 'event', event.kind, event.id, reason), event);
   };
-  return { clock, context, eventLog, list, now, path, report, run, until };
+  return { clock, context, eventLog, link, list, now, path, report, run, until };
 }
 
 const brief = (events: readonly ListedEvent[]): string[] => events.map(({ id, mark = '-', reason }) => `${id} ${reason} ${mark}`);
@@ -181,6 +184,76 @@ test('a problem that flaps is one entry with its worst state, and a later one is
     found.map((one) => `${one.reason} ${one.since.slice(11, 16)}-${one.ended_at?.slice(11, 16)}`),
     ['exited 00:00-00:04', 'unhealthy 01:05-undefined'],
   );
+});
+
+test('an hour without the store is a problem and a gap, and ends no other problem', async (t) => {
+  const { clock, context, eventLog, link, list, now, run, until } = await bed(t);
+  await context.store.transact([], [{ type: 'delete', key: leaderKey('demo') }]);
+  const open = async () => (await ops.listPastProblems(context, {})).flatMap(({ ended_at: end, reason }) => (end ? [] : reason));
+  await run(async () => {
+    await until('the first round', () => Promise.resolve(eventLog.position('alive')));
+    link.setPartition('refused');
+    await until('the outage', async () => (await open()).includes('store_unreachable'));
+    assert.ok((await open()).includes('no_leader'));
+    await clock.advance(hourMs);
+    const back = now();
+    link.setPartition('none');
+    const gap = await until('the gap', async () => (await list({}, ['blog']))[0]);
+    assert.ok(gap.mark === 'gap' && gap.last_at >= back);
+    assert.ok(!(await open()).includes('store_unreachable'));
+  });
+});
+
+test('while writes fail, every reader gets a gap, and the events are copied afterwards', async (t) => {
+  const { list, report, run, until } = await bed(t);
+  await run(async () => {
+    const full = t.mock.method(SqliteFile.prototype, 'write', () => Promise.reject(new Error('database or disk is full')));
+    await report('shop-web', 'crashed');
+    await until('the gap', async () => (await list({}, ['shop'])).some(({ mark }) => mark === 'gap'));
+    full.mock.restore();
+    await until('the crash', async () => (await list()).some(({ mark }) => mark === 'crash'));
+  });
+  assert.deepEqual(brief(await list()), ['shop-web-0-aaaaaa crashed crash']);
+});
+
+test('a node with a wrong clock loses no crash, and each counts once', async (t) => {
+  const { clock, list, report, run } = await bed(t);
+  for (const count of [1, 5]) {
+    for (const [service, year] of Object.entries({ 'blog-web': 1970, 'shop-web': 2099 }))
+      await report(service, 'crashed', { count, first_at: `${year}-01-01T00:00:00Z`, last_at: `${year}-01-01T00:00:0${count}Z` });
+    await run();
+    await clock.advance(minuteMs);
+  }
+  assert.deepEqual(
+    (await list({ since: '1h' })).map(({ count, service }) => `${service} ${count}`),
+    ['blog-web 5', 'shop-web 5'],
+  );
+});
+
+test('a stack that reuses the name of a service gets nothing of the earlier service', async (t) => {
+  const { context, list, report, run, until } = await bed(t);
+  const [key, subject] = [keyOf('demo', 'service', 'shop-eu-web'), 'service/shop-eu-web'];
+  const create = (stack: string) => {
+    const value = JSON.stringify({ name: 'shop-eu-web', stack, ports: {}, protocol: 'tcp', run: { image: 'a:1' } });
+    return commitAudited(context, { writes: [{ key, value, expect: 0 }] }, [{ action: 'record_created', subject }]);
+  };
+  await create('shop');
+  await report('shop-eu-web', 'crashed');
+  await context.store.transact([], [{ type: 'delete', key }]);
+  await create('shop-eu');
+  await run(() => until('all to be copied', async () => (await list()).length === 3));
+  assert.deepEqual(brief(await list({}, ['shop-eu'])), ['shop-eu-web changed_by deployment']);
+});
+
+test('a grouped list has only the latest crash of a loop, so that older events fit into its limit', async (t) => {
+  const { clock, list, report, run } = await bed(t);
+  await report('blog-web', 'crashed');
+  for (const slot of [0, 1, 2]) {
+    await clock.advance(minuteMs);
+    await report('shop-web', 'crashed', { id: `shop-web-${slot}-aaaaaa` });
+  }
+  await run();
+  assert.deepEqual(brief(await list({ grouped: true, limit: 2 })), ['blog-web-0-aaaaaa crashed crash', 'shop-web-2-aaaaaa crashed crash']);
 });
 
 test('an absence that outlasts the events of the store is a gap for every reader, and entries end after 30 days', async (t) => {

@@ -30,6 +30,8 @@ export function History({ subject, children }: { subject?: string; children?: Re
   const notable = !search.has('routine');
   const problems = useOperation('listPastProblems', { ...range, subject, limit }, live);
   const events = useOperation('listEvents', { ...range, subject, limit, notable }, live);
+  const hasGap = events.data?.some(({ mark }) => mark === 'gap');
+  const calm = hasGap ? 'No problems were recorded, but the history of this time has a gap' : 'No problems were recorded in this time';
   const others = [...search].filter(([name]) => name !== 'routine');
   const routine = (
     <CheckField label="Show routine events" checked={!notable} onChange={(on) => setSearch(on ? [...others, ['routine', '1']] : others)} />
@@ -40,9 +42,7 @@ export function History({ subject, children }: { subject?: string; children?: Re
       {children}
       <Section title="Past problems" note={problems.data?.length || undefined}>
         <Loaded query={problems}>
-          {(found) => (
-            <List first={5} empty="No problems were recorded in this time" items={found} show={(one) => <PastProblem {...one} />} />
-          )}
+          {(found) => <List first={5} empty={calm} items={found} show={(one) => <PastProblem {...one} />} />}
         </Loaded>
       </Section>
       <Section title="What happened" actions={routine}>
@@ -56,24 +56,15 @@ export function History({ subject, children }: { subject?: string; children?: Re
 
 /** The latest notable events of a week, with one entry for each crash loop. With `only`, nothing if there is none. */
 export function Recent({ title, subject, only }: { title: string; subject?: string; only?: Listed['mark'] }) {
-  const events = useOperation('listEvents', { since: '7d', subject, limit: 300, notable: true }, live);
-  const wanted = events.data?.filter(({ mark }) => (only ? mark === only : mark !== 'gap')) ?? [];
-  const loops = Map.groupBy(wanted.toReversed(), (one) => (one.mark === 'crash' ? `${one.service} ${one.reason}` : one));
-  const latest = [...loops.values()].flatMap(([one]) => one ?? []).slice(0, only ? 3 : 6);
-  if (only && latest.length === 0) return null;
+  const events = useOperation('listEvents', { since: '7d', subject, limit: 300, notable: true, grouped: true }, live);
+  const latest = events.data?.filter(({ mark }) => !only || mark === only).slice(only ? -3 : -6) ?? [];
+  if (only && !events.error && latest.length === 0) return null;
   const all = subject === undefined ? '/events' : `/services/${subject.replace('service/', '')}/events`;
   return (
     <Section title={title} actions={<Link href={`${all}?since=7d`}>All events</Link>}>
       <div className="brief">
         <Loaded query={events}>
-          {() => (
-            <List
-              first={6}
-              empty="No changes in the last 7 days"
-              items={latest.toReversed()}
-              show={(one) => <Event event={one} isBrief />}
-            />
-          )}
+          {() => <List first={6} empty="No changes in the last 7 days" items={latest} show={(one) => <Event event={one} isBrief />} />}
         </Loaded>
       </div>
     </Section>

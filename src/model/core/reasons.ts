@@ -19,7 +19,7 @@ export const recordReasons = {
     { verb: 'text', user: 'text', fields: 'texts?' },
     ({ fields = [], user, verb }) => `${verb} by ${user}${fields.length > 0 ? `: ${listed(fields)}` : ''}`,
   ),
-  history_gap: fact({}, () => 'this controller has no events or problems of this time; another controller may have them'),
+  history_gap: fact({}, () => 'this controller could not record events and problems in this time; another one may have them'),
   mended: fact({ key: 'text' }, ({ key }) => `${key} is valid again, or deleted`),
   unknown_field: row(
     { path: 'text', nearest: 'text?' },

@@ -92,6 +92,8 @@ export interface PastFilter extends EventFilter {
 export interface EventSelection extends PastFilter {
   /** Selects only deployments, crashes, lost nodes, failures, and changes by users. */
   notable?: boolean | undefined;
+  /** Returns only the latest of what repeats, such as the crashes of a service for one reason. */
+  grouped?: boolean | undefined;
 }
 
 /** Checks whether only a controller can answer, as the store has just the last hours. */
@@ -126,8 +128,8 @@ function logOf({ eventLog }: OpContext): NonNullable<OpContext['eventLog']> {
  * @role viewer for stacks
  */
 export async function listEvents(context: OpContext, selection: EventSelection): Promise<ListedEvent[]> {
-  const { notable, subject } = selection;
-  if (needsController(selection)) return logOf(context).events({ ...queryOf(context, selection), notable });
+  const { grouped, notable, subject } = selection;
+  if (needsController(selection)) return logOf(context).events({ ...queryOf(context, selection), grouped, notable });
   const found = await readEvents(context, subject === undefined ? undefined : parseSubject(context.clusterId, subject));
   if (found.length === 0) await checkExists(context);
   return found.map(eventDocument);

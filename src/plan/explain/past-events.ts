@@ -2,7 +2,7 @@
 // Guarantees: a node can't mark an event as a deployment, or as the loss of a node.
 import { isInternalJob } from '#plan/jobs/one-off.ts';
 import type { AuditRecord, Event, Service, Stack } from '#model/core/generated.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain, type Explained, type ReasonCode } from '#model/explain/reasons.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { longestWriteMs } from '#plan/stacks/deployments.ts';
@@ -38,6 +38,7 @@ export interface PastQuery {
   /** Selects only what belongs to these stacks. */
   stacks?: readonly string[] | undefined;
   notable?: boolean | undefined;
+  grouped?: boolean | undefined;
   limit: number;
 }
 
@@ -79,6 +80,20 @@ export function markEvent(event: Event, node: string | undefined): ListedEvent {
 function once(kind: ListedEvent['kind'], id: string, explained: Explained, at: string, mark: Mark): ListedEvent {
   return { kind, id, ...explained, count: 1, first_at: at, last_at: at, mark };
 }
+
+/** Returns the event for a time in which a controller could not record. */
+export function gapEvent(clusterId: string, fromMs: number, toMs: number): ListedEvent {
+  return { ...once('cluster', clusterId, explain('history_gap'), timestamp(fromMs), 'gap'), last_at: timestamp(toMs) };
+}
+
+/** The only problem that no record can show. */
+export const storeOutage: ClusterProblem = {
+  subject: 'store',
+  severity: 'critical',
+  reason: 'store_unreachable',
+  message: 'this controller could not reach the store, so it saw no other problem begin or end',
+  advice: '',
+};
 
 /** Returns an event for each deployment in the record of a stack. */
 export function deploymentEvents({ deployments = [], stack }: Stack): ListedEvent[] {

@@ -51,6 +51,8 @@ export interface InstallOptions {
   system?: SystemName;
   /** Whether leases expire as they do by default. Otherwise a node is lost only when the test says so. */
   hasDefaultTimings?: boolean;
+  /** Whether `install` runs in a terminal. Only then it prints the invitation of the first admin. */
+  hasTerminal?: boolean;
 }
 
 /** A user with an account on the first machine. */
@@ -71,6 +73,8 @@ export type Operator = Person & Stored & { readonly identity: Identity };
 export interface InstalledCluster extends Stored, Site {
   /** Runs the store and the controller. */
   readonly first: Machine;
+  /** What `install` has printed. */
+  readonly installOutput: string;
   /** The machine with this number, from 1. */
   machine(number: number): Machine;
   /** Root on the first machine, with the certificate of `init`. */
@@ -110,6 +114,7 @@ export async function installCluster({
   flags = '',
   system,
   hasDefaultTimings = false,
+  hasTerminal = false,
 }: InstallOptions): Promise<InstalledCluster> {
   const hostnames = setups.map((setup, at) => setup.name ?? `node-${at + 1}`);
   const site = await bootMachines(name, hostnames, system);
@@ -121,7 +126,8 @@ export async function installCluster({
     // `install` keeps these settings.
     if (storeFlags !== undefined)
       await first.write('/etc/photoncloud/store.env', `FLAGS=--listen-client-url https://${first.ip}:2379 ${storeFlags}\n`);
-    await first.must(`photoncloud-ctl install --cluster prod ${flags} ${own.roles === 'ingress' ? '' : '--no-ingress'}`);
+    const install = `photoncloud-ctl install --cluster prod ${flags} ${own.roles === 'ingress' ? '' : '--no-ingress'}`;
+    const installOutput = await first.must(hasTerminal ? `script --quiet --return --command ${quote(install)} /dev/null` : install);
     const admin = await personOf(first, 'root', '/etc/photoncloud/config.toml');
     if (!hasDefaultTimings) await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
     if (own.labels !== undefined) await first.must(`photoncloud-ctl node label ${first.name} ${own.labels.replaceAll(',', ' ')}`);
@@ -134,6 +140,7 @@ export async function installCluster({
       endpoints,
       identity,
       first,
+      installOutput,
       machine,
       admin,
       addPerson: (role) => addPerson(first, role),

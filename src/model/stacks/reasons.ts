@@ -4,6 +4,7 @@ import { fact, row } from '#model/core/reason-row.ts';
 const origins = new Map([
   ['edit', 'an edit'],
   ['variables', 'changed variables'],
+  ['overrides', 'a changed domain or database'],
   ['pull', 'newer images'],
   ['template', 'a catalogue'],
 ]);

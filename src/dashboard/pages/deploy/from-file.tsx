@@ -1,6 +1,7 @@
 // Deploys compose files as a stack, or applies manifests. They stay in the page's memory: a file such as .env has secrets.
 import { useState } from 'react';
 import { useLocation, useSearchParams } from 'wouter';
+import { useOwnStack } from '#dashboard/api/person.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, TextField } from '#dashboard/ui/fields.tsx';
 import { Review, useDryRun } from '#dashboard/ui/review.tsx';
@@ -21,8 +22,9 @@ export function FromFile() {
   const [typed, setTyped] = useState(useSearchParams()[0].get('stack'));
   const [files, setFiles] = useState<ComposeFile[]>([{ path: 'compose.yaml', text: '' }]);
   const [prune, setPrune] = useState(false);
+  const own = useOwnStack();
   const text = files[0]?.text ?? '';
-  const stack = typed ?? /^name: *["']?([a-z0-9-]+)["']? *$/m.exec(text)?.[1] ?? '';
+  const stack = typed ?? /^name: *["']?([a-z0-9-]+)["']? *$/m.exec(text)?.[1] ?? own ?? '';
   const input = { stack, bundle: bundleOf(files), prune };
   const filled = files.filter((file) => file.text.trim() !== '');
   const hasManifests = isManifest(filled[0]?.text ?? '');

@@ -17,7 +17,7 @@ import type { HttpsListener } from '#platform/net/https-listener.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Log, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
-import type { Credentials } from '#store/access/credentials.ts';
+import { changedLogin, type Credentials } from '#store/access/credentials.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { addressOf, originOf, SessionHalves } from './browser.ts';
 import { HttpError } from '#controller/api/http/errors.ts';
@@ -101,7 +101,12 @@ export class Callers {
     this.#admitted.set(request, { person, holder, origin: originOf(request), credential: credential.id, signal: ended.signal });
   };
 
-  /** The same for the routes that need no login. A foreign page could log a browser in as another person. */
+  /** A hook for `preHandler`: a caller can hold back the end of its body until it has lost a role. Throws `api_denied`. */
+  readonly confirm = async (request: FastifyRequest): Promise<void> => {
+    if (!sameJson(await this.#credentialOf(request)?.holder(), this.of(request).holder)) throw changedLogin();
+  };
+
+  /** As `admit`, for the routes that need no login. A foreign page could log a browser in as another person. */
   readonly admitStranger = async (request: FastifyRequest): Promise<void> => refuseCrossSite(request);
 
   /** Counts a stranger's request that costs a signature or a call to the OIDC provider. Throws `api_denied` after too many. */

@@ -59,6 +59,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     holdCluster: (work) => parts.computations.hold(person.name, signal, work),
     parse: (name, input) => parts.computations.parse(person.name, signal, name, input),
     operator: person.name,
+    operatorSince: () => parts.credentials.namedSince(holder),
     ...inspectorFor(parts, person),
     openAgents: () => Promise.resolve(agentsOf(parts, { person, signal })),
     openSecrets: () => Promise.resolve(ClusterSecrets.inController((request) => secrets.answer(person, readSecretsRequest(request)))),
@@ -70,7 +71,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     },
     resolveHost,
     askAboutKey: (request) => keys.answer(person, readKeyRequest(request)),
-    logins: { credentials: parts.credentials, holder, urls: async () => [origin, ...(await controllerApis(parts))] },
+    logins: { credentials: parts.credentials.actingFor(holder), holder, urls: async () => [origin, ...(await controllerApis(parts))] },
     findImage: (name) => refuse(`the image ${name}`),
     directories: { measure: refuse, read: refuse, isMissing: () => Promise.resolve(false), writers: () => Promise.resolve([]) },
   };

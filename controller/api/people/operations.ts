@@ -43,7 +43,8 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
       const refusal = whyForbidden(callers.of(request).person, { type: 'operation', rule: operationRules[name] });
       if (refusal !== undefined) throw new PhotonError('api_denied', refusal, { next: seeRoles });
     };
-    app.post(operationPath(name), { onRequest: authorize, preParsing, bodyLimit: largestBodyBytes }, (request, reply) =>
+    const preHandler = operationRules[name].changes ? [callers.confirm] : [];
+    app.post(operationPath(name), { onRequest: authorize, preParsing, preHandler, bodyLimit: largestBodyBytes }, (request, reply) =>
       request.headers.accept?.includes(mediaTypes.lines)
         ? sendLines(name, request, reply, { ...options, questions })
         : sendResult(name, request, reply, options),

@@ -88,6 +88,6 @@ test('an answer logs in once, and only at the origin of its passkey', async () =
   await page.goto(`${origin}:8444`);
   assert.equal((await logIn(await answer(), 'cloud.example:8444')).status, 401);
   const [passkey] = (await api.call('listPasskeys', {}, session)).body as CredentialSummary[];
-  assert.equal((await api.call('deletePasskey', { id: passkey?.id }, session)).status, 200);
+  assert.equal((await api.call('deletePasskey', { id: passkey?.id }, admin)).status, 200);
   assert.equal(await sessionOf(api, { headers: halvesOf(used) }), 401);
 });

@@ -5,12 +5,15 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { accountPaths, loginPaths, type NewPassword, passwordLength } from '#api/people-protocol.ts';
 import { senderOf } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { Credential } from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { Entry } from '#model/store/entry.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { type Holder, holderOfCredential } from '#plan/access/credentials.ts';
-import { type Budget, budgetsOf, spend } from '#plan/access/login-budgets.ts';
+import { type Budget, budgetsOf, codeBudget, spend } from '#plan/access/login-budgets.ts';
 import { commitOne, type Write } from '#store/commit.ts';
 import { accountHooks, addToAccount, ownerOf } from './account.ts';
 import { addressOf } from './browser.ts';
@@ -49,15 +52,32 @@ async function check(options: LoginOptions, request: FastifyRequest): Promise<{ 
   await countAttempt(options, budgetsOf(hashes, known));
   const isRight = await keys.matches(password, stored, known.includes(hashes.known));
   const current = entry && isRight && (await credentials.current(entry.record));
-  const step = current && stored?.totp !== undefined ? await keys.stepOf(current.id, stored.totp, code) : undefined;
-  if (!entry || !stored || !current || (stored.totp !== undefined && (step ?? 0) <= (stored.totp_step ?? 0))) {
-    const next = 'Try again; each code works only once. If you have lost your login, ask an admin for a new invitation';
+  const refusal = (reason: string): Error => {
+    const next = 'Try again; each code works only once, and ten wrong ones block the login for hours. Or ask an admin for a new invitation';
     // An unknown name may be a password in the wrong field, so it is not audited.
-    throw callers.refusal(request, 'password', 'the name, the password or the code is wrong', next, user?.name);
-  }
-  const sources = [...new Set([hashes.known, ...known])].slice(0, mostKnownSources);
-  const used = { ...entry.record, password: { ...stored, known_sources: sources, ...(step !== undefined && { totp_step: step }) } };
-  return { holder: holderOfCredential(current), spent: { key: entry.key, expect: entry.modRevision, value: encodeRecord(used) } };
+    return callers.refusal(request, reason, 'the name, the password or the code is wrong', next, user?.name);
+  };
+  if (!entry || !stored || !current) throw refusal('password');
+  const used = { ...stored, known_sources: [...new Set([hashes.known, ...known])].slice(0, mostKnownSources) };
+  if (stored.totp === undefined) return { holder: holderOfCredential(current), spent: writeOf(entry, used) };
+  const modRevision = code === '' ? undefined : await countCode(options, entry, stored);
+  const step = await keys.stepOf(current.id, stored.totp, code);
+  if (modRevision === undefined || step === undefined || step <= (stored.totp_step ?? 0)) throw refusal('code');
+  // This also reverts the count of the right code.
+  return { holder: holderOfCredential(current), spent: writeOf({ ...entry, modRevision }, { ...used, totp_step: step }) };
+}
+
+function writeOf({ key, modRevision, record }: Entry<Credential>, password: Password): Write {
+  return { key, expect: modRevision, value: encodeRecord({ ...record, password }) };
+}
+
+/** Counts a code as wrong. Returns the new revision of the password; undefined if no attempt is left, or another one was first. */
+async function countCode({ clock, store }: LoginOptions, entry: Entry<Credential>, stored: Password): Promise<number | undefined> {
+  const fullAt = spend(codeBudget, stored.codes_full_at, clock.now());
+  if (typeof fullAt === 'number') return undefined;
+  const outcome = await commitOne(store, { writes: [writeOf(entry, { ...stored, codes_full_at: fullAt })] });
+  if (outcome.status === 'failed') throw outcome.error;
+  return outcome.status === 'done' ? outcome.revision : undefined;
 }
 
 /** Counts an attempt in the store. Throws `too_many_requests`, and writes nothing, if one of the budgets is used up. */
@@ -71,9 +91,9 @@ async function countAttempt({ clock, clusterId, store }: LoginOptions, budgets: 
     for (const budget of budgets) {
       const key = keyOf(clusterId, 'login-budget', budget.id);
       const { kv } = await store.get(key);
-      const next = spend(budget, parseRecord(clusterId, 'login-budget', kv), clock.now());
+      const next = spend(budget, parseRecord(clusterId, 'login-budget', kv)?.full_at, clock.now());
       if (typeof next === 'number') throw tooMany(next);
-      writes.push({ key, expect: kv?.modRevision ?? 0, value: encodeRecord(next) });
+      writes.push({ key, expect: kv?.modRevision ?? 0, value: encodeRecord({ budget: budget.id, full_at: next }) });
     }
     const outcome = await commitOne(store, { writes });
     if (outcome.status === 'failed') throw outcome.error;
@@ -94,9 +114,10 @@ async function setPassword(options: LoginOptions, request: FastifyRequest, reply
   const sources = stored?.known_sources ?? [keys.attemptHashes(owner.holder.user, senderOf(addressOf(request))).known];
   const totp = await nextTotp(keys, owner.loginId, asked.totp, stored);
   const password = { salt: hash.salt, argon2id: hash.argon2id, known_sources: sources, ...totp };
-  // Another request may have used the invitation since it was checked.
-  if (!entry || owner.spent) return addToAccount(options, reply, owner, { type: 'password', id: owner.loginId, password });
-  await credentials.replacePassword(entry, password, owner.proof);
+  const fields = { type: 'password', id: owner.loginId, password } as const;
+  if (owner.spent) return addToAccount(options, reply, owner, fields);
+  const record = { ...fields, ...owner.holder, created_at: timestamp(options.clock.now()) };
+  await credentials.savePassword(record, entry?.modRevision ?? 0, owner.proof);
   await reply.code(204).send();
 }
 

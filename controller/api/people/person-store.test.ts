@@ -126,6 +126,7 @@ const writers: typeof readers = {
   'database-change': 'deployer',
   'client-certificate': 'admin',
   oidc: 'admin',
+  controller: 'admin',
   'audit-record': 'none',
   'audit-head': 'none',
   'stack-status': 'none',
@@ -536,4 +537,14 @@ test("a stack's deployer uses the databases that its stack has on another server
     written.map(({ action, id }) => `${id} ${action}`),
     ['shop-worker created', 'shop-worker-to-main created'],
   );
+});
+
+test('only an admin sets the host name that invitations lead to', async (t) => {
+  const { root, write } = await start(t);
+  const { record } = await readValid(root, 'cluster', []);
+  const set = (role: PersonRole, fields: object) => write([{ role }], key('cluster'), { ...record, ...fields });
+  assert.match((await set('operator', { dashboard_host: 'a.example' })) ?? '', /only an admin sets dashboard_host/);
+  assert.equal(await set('admin', { dashboard_host: 'a.example' }), undefined);
+  assert.equal(await set('operator', { dashboard_host: 'a.example', mesh_access: 'deny' }), undefined);
+  assert.match((await set('operator', { dashboard_host: 'b.example' })) ?? '', /only an admin/);
 });

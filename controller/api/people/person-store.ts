@@ -241,7 +241,8 @@ class PersonStore implements StackView {
     };
     const ofCluster = { ...person, roles: person.roles.filter(({ stack }) => stack === undefined) };
     let refusal = firstRefusal(ofCluster, owners.facts);
-    if (refusal && ofCluster.roles.length < person.roles.length) {
+    // The stored records can allow more: by their stack, or because a restricted field stays as it is.
+    if (refusal) {
       for (const key of new Set([...guards, ...operations].map((one) => one.key))) {
         const found = await store.get(key);
         current.set(key, found.kv);

@@ -1,14 +1,19 @@
 import assert from 'node:assert/strict';
-import { Agent } from 'node:https';
+import { once } from 'node:events';
+import type { IncomingMessage } from 'node:http';
+import { Agent, request } from 'node:https';
 import { finished } from 'node:stream/promises';
 import { after, before, describe, test, type TestContext } from 'node:test';
-import { accountPaths, changesPath, loginPaths } from '#api/people-protocol.ts';
+import { accountPaths, changesPath, loginPaths, operationPath } from '#api/people-protocol.ts';
 import { sweep } from '#controller/access/expired-tokens.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
+import type { CredentialSummary } from '#ops/access/logins.ts';
 import type { RemainingAccess } from '#ops/access/users.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
+import { Callers } from './callers.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
-import { audited, browserOf, codeOf, halvesOf, invite, post } from './testing/logins.ts';
+import { audited, browserOf, codeOf, halvesOf, invite, linkOf, post } from './testing/logins.ts';
 
 describe('users', () => {
   let api: TestApi;
@@ -204,6 +209,127 @@ describe('users', () => {
     assert.deepEqual(await statuses(), [401, 401, 401, [{ role: 'viewer' }]]);
     await invite(api, root, { name: 'hugo', reset: true });
     assert.deepEqual(await statuses(), [401, 401, 401, [{ role: 'viewer' }]]);
+  });
+
+  test('a request that holds back its body changes nothing once its user has lost the role', async (t) => {
+    const { headers = {} } = await addUser('eve', { role: 'admin' });
+    const admitted = t.mock.method(Callers.prototype, 'of');
+    const options = { ca: api.authorities.root.certPem, method: 'POST', headers: { ...headers, 'content-type': 'application/json' } };
+    const held = request(api.url() + operationPath('applyDocuments'), options);
+    // The periodic check may close the connection first.
+    const status = once(held, 'response').then(
+      ([response]) => (response as IncomingMessage).resume().statusCode,
+      () => 403,
+    );
+    held.write(JSON.stringify({ sources: [{ file: 'a.yaml', text: 'kind: Quota\nstack: held\ncpu_millicores: 1' }] }).slice(0, -1));
+    await waitFor('the admission', () => admitted.mock.callCount() > 0);
+    assert.equal(await statusOf('setUserRoles', { name: 'eve', roles: [{ role: 'viewer' }] }, root), 200);
+    held.end('}');
+    assert.deepEqual([await status, (await api.store.get(keyOf('demo', 'quota', 'held'))).kv], [403, undefined]);
+  });
+
+  test('an admin that is demoted just before its transaction gets neither its role back nor a token', async (t) => {
+    const admin = [{ role: 'admin' }];
+    const session = await addUser('fay', { role: 'admin' });
+    const [key, transact] = [keyOf('demo', 'user', 'fay'), api.store.transact.bind(api.store)];
+    const record = JSON.parse((await api.store.get(key)).kv?.value ?? '') as object;
+    for (const [operation, input, written] of [
+      ['setUserRoles', { name: 'fay', roles: admin }, key],
+      ['createApiToken', { role: 'admin', ttlMs: 60_000 }, prefixOf('demo', 'credential', 'token')],
+    ] as const) {
+      await api.put(key, record);
+      const racing = t.mock.method(api.store, 'transact', async (...[guards, operations]: Parameters<typeof transact>) => {
+        if (operations.some((one) => one.key.startsWith(written))) {
+          racing.mock.restore();
+          await api.put(key, { ...record, roles: [{ role: 'viewer' }] });
+        }
+        return transact(guards, operations);
+      });
+      assert.deepEqual([await statusOf(operation, input, session), await rolesOf(session)], [403, [{ role: 'viewer' }]]);
+    }
+  });
+
+  test("a demotion, a reset and disabling end an admin's open invitations, and name the users and tokens that stay", async () => {
+    const viewer = [{ role: 'viewer' as const }];
+    for (const [name, operation, input, staying] of [
+      ['demoted', 'setUserRoles', { roles: [{ role: 'operator' }] }, ['admin']],
+      ['reset', 'inviteUser', { reset: true }, ['admin', 'viewer']],
+      ['disabled', 'disableUser', {}, ['admin', 'viewer']],
+    ] as const) {
+      const session = await addUser(name, { role: 'admin' });
+      const pipeline = await tokenOf('createApiToken', { role: 'admin' }, session);
+      await tokenOf('createApiToken', { role: 'viewer' }, session);
+      await invite(api, root, { name: `${name}-a`, roles: viewer });
+      await accept(await invite(api, session, { name: `${name}-a`, reset: true }));
+      const open = await invite(api, pipeline, { name: `${name}-b`, roles: viewer });
+      const body = (await api.call(operation, { name, ...input }, root)).body as RemainingAccess & { remaining?: RemainingAccess };
+      const { ended_invitations: ended, tokens, users } = body.remaining ?? body;
+      assert.deepEqual([users, ended, tokens.map(({ roles }) => roles[0]?.role).sort()], [[`${name}-a`], [`${name}-b`], staying]);
+      assert.equal((await post(api, accountPaths.password, { password }, from('192.0.2.7', open.headers))).status, 401);
+    }
+  });
+
+  test('a weak personal token neither ends nor displaces nor prevents the logins of its user', async (t) => {
+    const session = await addUser('ann', { role: 'admin' });
+    const strong = await tokenOf('createPersonalToken', { name: 'strong' }, session);
+    const weak = await tokenOf('createPersonalToken', { role: 'viewer', stacks: ['shop'] }, session);
+    await audited(api, { action: 'api_token_created', subject: 'api-token/ann/strong' });
+    assert.deepEqual((await api.call('listSessions', {}, weak)).body, []);
+    assert.equal(await statusOf('revokeApiToken', { id: strong.id }, weak), 404);
+    for (let count = 0; count < 33; count++) await post(api, loginPaths.link, { token: await linkOf(api, weak) }, { agent });
+    const nowMs = api.clock.monotonic();
+    t.mock.method(api.clock, 'monotonic', () => nowMs);
+    while ((await statusOf('createLoginLink', {}, weak)) !== 429);
+    assert.deepEqual([await rolesOf(session), (await logIn('ann', {}, from('192.0.2.8'))).status], [[{ role: 'admin' }], 200]);
+    assert.equal(await statusOf('revokeApiToken', { id: weak.id }, weak), 200);
+  });
+
+  test('a user reads no audit records of the previous user with its name', async () => {
+    await tokenOf('createApiToken', { role: 'viewer', name: 'of-mal' }, await addUser('mal', { role: 'admin' }));
+    for (const operation of ['disableUser', 'deleteUser']) assert.equal(await statusOf(operation, { name: 'mal' }, root), 200);
+    const session = await addUser('mal', { role: 'viewer', stack: 'blog' });
+    const { body, status } = await api.call('listRecords', { kind: 'audit-record' }, session);
+    assert.deepEqual([status, JSON.stringify(body).includes('of-mal')], [200, false]);
+  });
+
+  test('after the right password, ten wrong codes a day are tried, and the audit has a reason for them', async (t) => {
+    const pass = stopTime(t);
+    await accept(await invite(api, root, { name: 'otto', roles: [{ role: 'viewer' }] }), { totp: { seed, code: codeOf(seed, pass(0)) } });
+    const statusAfter = async (ms: number, isRight: boolean) =>
+      (await logIn('otto', { code: codeOf(seed, pass(ms) + (isRight ? 0 : 90_000)) }, from('192.0.2.9'))).status;
+    for (let count = 0; count < 11; count++) assert.equal(await statusAfter(180_000, true), 200);
+    for (let count = 0; count < 10; count++) assert.equal(await statusAfter(180_000, false), 401);
+    assert.deepEqual([await statusAfter(180_000, true), await statusAfter(8_640_000, true)], [401, 200]);
+    await audited(api, { actor: 'otto', action: 'login_refused', reason: 'code' });
+  });
+
+  test('a user keeps its only passkey until it has a password, and the first password ends the other sessions', async () => {
+    const [session, other] = [await addUser('pia', { role: 'viewer' }), { headers: halvesOf(await logIn('pia', {}, from('192.0.2.10'))) }];
+    const stored = (await api.store.list(prefixOf('demo', 'credential', 'password'))).kvs.find(({ value }) => value.includes('"pia"'));
+    const { password: _password, ...record } = JSON.parse(stored?.value ?? '') as Record<string, unknown>;
+    const id = '0'.repeat(16);
+    await api.put(keyOf('demo', 'credential', 'passkey', id), { ...record, type: 'passkey', id });
+    await api.store.transact([], [{ type: 'delete', key: stored?.key ?? '' }]);
+    assert.equal(await statusOf('deletePasskey', { id }, session), 409);
+    assert.equal((await post(api, accountPaths.password, { password }, session)).status, 204);
+    assert.deepEqual([await rolesOf(other), await statusOf('deletePasskey', { id }, session)], [401, 200]);
+  });
+
+  test('of two requests for a token with one name, only one succeeds', async (t) => {
+    const transact = api.store.transact.bind(api.store);
+    const both = Promise.withResolvers<void>();
+    let waiting = 0;
+    t.mock.method(api.store, 'transact', async (...[guards, operations]: Parameters<typeof transact>) => {
+      if (operations.some(({ key }) => key.startsWith(prefixOf('demo', 'credential', 'token')))) {
+        if (++waiting === 2) both.resolve();
+        await both.promise;
+      }
+      return transact(guards, operations);
+    });
+    const input = { role: 'viewer', name: 'race', ttlMs: 60_000 };
+    const statuses = await Promise.all([0, 1].map((controller) => statusOf('createApiToken', input, { ...root, controller })));
+    const tokens = (await api.call('listApiTokens', {}, root)).body as CredentialSummary[];
+    assert.deepEqual([new Set(statuses), tokens.filter(({ name }) => name === 'race').length], [new Set([200, 409]), 1]);
   });
 
   test('no user or token gets the name of another actor, and only the operations for admins write a user', async () => {

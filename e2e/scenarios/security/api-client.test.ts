@@ -15,11 +15,14 @@ import type { ComposeBundle } from '#compose/bundle.ts';
 import { post } from '#controller/api/people/testing/logins.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
 import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
+import type { InstallHost } from '#install/context.ts';
+import { firstLogin } from '#install/installer/first-admin.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import type { OperationName } from '#ops/types.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
+import { firstAdminName } from '#plan/access/users.ts';
 
 let api: TestApi;
 let scratch: Scratch;
@@ -74,6 +77,32 @@ test('a login needs a confirmed CA and an accepted credential', async () => {
   await expect(0, /there is no context/, 'context', 'list');
 });
 
+test('install invites the first admin, prints the link only on a terminal, and changes no user when it runs again', async () => {
+  const token = (await api.token([{ role: 'admin' }])).authorization.replace('Bearer ', '');
+  const env = {
+    PHOTONCLOUD_URL: api.url(),
+    PHOTONCLOUD_TOKEN: token,
+    PHOTONCLOUD_CA_FINGERPRINT: fingerprint(),
+    PHOTONCLOUD_TIMEOUT: '5m',
+  };
+  const execute: InstallHost['execute'] = async ({ args, terminal }) => {
+    const { ended, printed } = runHere(args, { env: { ...env, HOME: join(scratch.dir, 'install') } });
+    const code = await ended;
+    terminal.out(printed.out);
+    terminal.err(printed.err);
+    return code;
+  };
+  const install = (interactive: boolean, sudoUser?: string) =>
+    firstLogin({ execute, terminal: { interactive }, signal: new AbortController().signal } as InstallHost, firstAdminName(sudoUser));
+  assert.match(await install(false), /^to get the invitation .* user invite admin --reset$/);
+  await api.store.transact([], [{ type: 'delete', key: keyOf('demo', 'user', 'admin') }]);
+  const [, invitation] = /^https:\S+\/invitation#(\w+)\n.* the admin ada\.$/.exec(await install(true, 'Ada@example.com')) ?? [];
+  assert.match(await install(true, 'other'), /user invite ada --reset$/);
+  const headers = { authorization: `Bearer ${invitation}` };
+  assert.equal((await post(api, accountPaths.password, { password: 'correct horse battery' }, { headers })).status, 200);
+  assert.equal(await install(true, 'other'), api.url());
+});
+
 test('an invited user logs in with a password, and is refused once an admin has disabled it', async () => {
   const env = { HOME: join(scratch.dir, 'users'), PHOTONCLOUD_TIMEOUT: '5m', PHOTONCLOUD_CA_FINGERPRINT: fingerprint() };
   const token = (await api.token([{ role: 'admin' }])).authorization.replace('Bearer ', '');
@@ -93,6 +122,7 @@ test('an invited user logs in with a password, and is refused once an admin has 
   assert.match(await asAdmin('user set-roles bert viewer:shop operator'), /^0 bert is viewer of shop, operator/);
   assert.match(await run('token create --personal', { env }), /^0 photoncloud_token_.*acts as bert/s);
   assert.match(await run('token create --role viewer --name ci', { env }), /^0 .*acts as pipeline\/ci/s);
+  assert.match(await asAdmin('user set-roles bert viewer'), /^0 bert is viewer\n.*stay valid.*pipeline\/ci/s);
   assert.match(await asAdmin('user disable bert'), /^0 user bert disabled.*pipeline\/ci +viewer +ci .* bert\n$/s);
   assert.match(await run('auth whoami', { env }), /^1 .*unknown, expired or revoked/);
 });

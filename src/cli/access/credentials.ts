@@ -79,13 +79,17 @@ export function printList(context: Context, all: CredentialSummary[]): void {
   ]);
 }
 
+/** Prints a login link or an invitation, and the other addresses at which it works. */
+export function printLink({ terminal }: Context, heading: string, link: { url: string; controllers: string[]; expires_at: string }): void {
+  terminal.err(`${heading} once, until ${link.expires_at}:\n`);
+  terminal.out(`${visible(link.url)}\n`);
+  if (link.controllers.length > 0) terminal.err(`In place of its address, you can use: ${visible(link.controllers.join(' '))}\n`);
+}
+
 async function dashboard(context: Context, env: Environment): Promise<void> {
-  const { terminal } = context;
-  await printResult(context, await context.ops.createLoginLink(), async ({ controllers, expires_at: end, url }) => {
-    terminal.err(`This link logs in once, until ${end}:\n`);
-    terminal.out(`${visible(url)}\n`);
-    if (controllers.length > 0) terminal.err(`In place of its address, you can use: ${visible(controllers.join(' '))}\n`);
-    if (terminal.interactive && (env['DISPLAY'] || env['WAYLAND_DISPLAY'])) await openInBrowser(url, env);
+  await printResult(context, await context.ops.createLoginLink(), async (link) => {
+    printLink(context, 'This link logs in', link);
+    if (context.terminal.interactive && (env['DISPLAY'] || env['WAYLAND_DISPLAY'])) await openInBrowser(link.url, env);
   });
 }
 
@@ -100,10 +104,4 @@ async function openInBrowser(url: string, env: Environment): Promise<void> {
   spawn('xdg-open', [file], { stdio: 'ignore', detached: true })
     .on('error', () => undefined)
     .unref();
-}
-
-/** Returns a login link or a hint, for `dev`, which succeeds without one. `mayPrint`: false if a log would keep it. */
-export async function linkToPrint(mayPrint: boolean, create: () => Promise<{ url: string }>): Promise<string> {
-  const link = mayPrint ? await create().catch(() => undefined) : undefined;
-  return link?.url ?? 'to get a link, run photoncloud-ctl dashboard';
 }

@@ -6,7 +6,7 @@ import type { RemainingAccess } from '#ops/access/users.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { personRoles, type RoleBinding } from '#plan/access/person.ts';
 import { visible } from '#platform/terminal.ts';
-import { printList } from './credentials.ts';
+import { printLink, printList } from './credentials.ts';
 
 const roleHelp = `${personRoles.join(', ')}; for one stack: deployer:STACK`;
 
@@ -29,11 +29,11 @@ export function addUserCommands(program: Command): void {
     .option('--role <role>', `${roleHelp}; may be repeated`, addRole)
     .option('--reset', 'invite an existing or disabled user again; ends its password, passkeys, sessions and personal tokens', false)
     .run(async (context, name, { reset, role }) => {
-      const { terminal } = context;
-      printResult(context, await context.ops.inviteUser({ name, reset, roles: role }), ({ controllers, expires_at: end, roles, url }) => {
-        terminal.err(`${name} is ${describeRoles(roles)}. Send this link only to ${name}; it works once, until ${end}:\n`);
-        terminal.out(`${visible(url)}\n`);
-        if (controllers.length > 0) terminal.err(`In place of its address, you can use: ${visible(controllers.join(' '))}\n`);
+      printResult(context, await context.ops.inviteUser({ name, reset, roles: role }), (invitation) => {
+        printLink(context, `${name} is ${describeRoles(invitation.roles)}. Send this link only to ${name}; it works`, invitation);
+        // A script takes the link from the standard output.
+        const { terminal } = context;
+        if (invitation.remaining) printRemaining({ ...context, terminal: { ...terminal, out: terminal.err } }, name, invitation.remaining);
       });
     });
   group
@@ -41,13 +41,19 @@ export function addUserCommands(program: Command): void {
     .description("replace a user's roles, also in open sessions")
     .argument('<roles...>', roleHelp, addRole)
     .run(async (context, name, roles) => {
-      printText(context, await context.ops.setUserRoles({ name, roles }), (user) => `${name} is ${describeRoles(user.roles)}\n`);
+      printResult(context, await context.ops.setUserRoles({ name, roles }), (user) => {
+        context.terminal.out(`${name} is ${describeRoles(user.roles)}\n`);
+        printRemaining(context, name, user.remaining);
+      });
     });
   group
     .command('disable <name>')
     .description("end a user's login, sessions and personal tokens, and list the access that stays")
     .run(async (context, name) => {
-      printResult(context, await context.ops.disableUser({ name }), (remaining) => printDisabled(context, name, remaining));
+      printResult(context, await context.ops.disableUser({ name }), (remaining) => {
+        context.terminal.out(`user ${name} disabled; its sessions and personal tokens have ended\n`);
+        printRemaining(context, name, remaining);
+      });
     });
   group
     .command('delete <name>')
@@ -62,9 +68,10 @@ function addRole(text: string, before: RoleBinding[] = []): RoleBinding[] {
   return [...before, { role, ...(stack !== undefined && { stack }) }];
 }
 
-function printDisabled(context: Context, name: string, { certificate, tokens }: RemainingAccess): void {
+function printRemaining(context: Context, name: string, { certificate, ended_invitations: ended, tokens, users }: RemainingAccess): void {
   const { out } = context.terminal;
-  out(`user ${name} disabled; its sessions and personal tokens have ended\n`);
+  if (ended.length > 0) out(`The open invitations from ${name} have ended. Invite these users again: ${visible(ended.join(', '))}\n`);
+  if (users.length > 0) out(`${name} has invited these users, and so could have set their logins: ${visible(users.join(', '))}\n`);
   if (certificate !== undefined)
     out(
       `Its certificate for the store stays valid. To revoke it: photoncloud-ctl store credentials --name ${visible(certificate)} --revoke\n`,

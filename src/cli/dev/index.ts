@@ -11,7 +11,6 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import type { Terminal } from '#platform/terminal.ts';
-import { linkToPrint } from '#cli/access/credentials.ts';
 import { host, type Ports, reservePorts } from './ports.ts';
 import { Machine } from '#install/store/processes.ts';
 import type { GlobalFlags } from '#cli/core/options.ts';
@@ -59,8 +58,10 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     await machine.untilListening('photoncloud-agent', ports.agentHealth);
     terminal.out(`agent       node ${nodeId}, ${await driversIn(agentConfig)}\n`);
     terminal.out(`routes      ${await routesIn(agentConfig)}\n`);
-    const createLink = async () => JSON.parse(await ctl(['dashboard', '-o', 'json'])) as { url: string };
-    terminal.out(`dashboard   ${await linkToPrint(terminal.interactive || !process.env['JOURNAL_STREAM'], createLink)}\n`);
+    // The journal would keep a link.
+    const mayPrint = terminal.interactive || !process.env['JOURNAL_STREAM'];
+    const link = mayPrint ? await ctl(['dashboard']).catch(() => undefined) : undefined;
+    terminal.out(`dashboard   ${link?.trim() ?? 'to get a link, run photoncloud-ctl dashboard'}\n`);
     terminal.out(
       `logs        ${dir}/*.log\n\nIn another shell:\n${unsetOthers()}  export PHOTONCLOUD_CONFIG=${config}\n  photoncloud-ctl status\n\nIt runs until Ctrl-C.\n`,
     );

@@ -32,7 +32,7 @@ interface ActionProps<N extends OperationName> {
   isDisabled?: boolean;
   /** Fields and explanations, above the difference. */
   children?: ReactNode;
-  /** Keeps the dialog open with the result, such as a new token. */
+  /** Keeps the dialog open with the result, such as a new token, unless it returns false. */
   showResult?: (result: ResultOf<N>) => ReactNode;
   /** Explains an error better than its own advice does; undefined for the others. */
   showError?: (error: RequestError) => ReactNode;
@@ -116,7 +116,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const isAgreed = ids.length === 0 || agreed === ids.join();
   const isReady = !isIncomplete && !change.isPending && isAgreed && dryRun?.hasPassed !== false;
   const onSuccess = (result: ResultOf<N>): void => {
-    if (!showResult) dialog.current?.close();
+    if (!showResult?.(result)) dialog.current?.close();
     onDone?.(result);
   };
   return (

@@ -3120,6 +3120,10 @@ export interface Credential {
      */
     totp_step?: number;
     /**
+     * From then on, earlier wrong codes no longer count.
+     */
+    codes_full_at?: string;
+    /**
      * The addresses of the last logins. Attempts from elsewhere do not count against them.
      *
      * @maxItems 8
@@ -3137,7 +3141,7 @@ export interface Credential {
    */
   created_by?: string;
   /**
-   * For a token that a pipeline created: the user at the start of that chain.
+   * For the token of a pipeline: the user that created it, also through other tokens.
    */
   first_creator?: string;
   /**
@@ -7689,9 +7693,9 @@ export interface User {
    */
   created_at: string;
   /**
-   * The admin of that invitation.
+   * The admin of the latest invitation; for a pipeline, the user that created its token.
    */
-  created_by: string;
+  invited_by: string;
 }
 /**
  * Work on volumes or images that the controller gives to an agent: key `orders/{node_id}/{order_id}`. Only the controller writes it, and no other node reads it. An agent that restarts continues the step.

@@ -11,10 +11,11 @@ import {
   includesRoles,
   isExpired,
   manages,
+  owns,
   sourceIdOf,
   tokenRefusal,
 } from '#plan/access/credentials.ts';
-import { freeTokenName } from '#plan/access/users.ts';
+import { freeTokenName, methodsOf } from '#plan/access/users.ts';
 import type { NewCredential } from '#store/access/credentials.ts';
 import {
   checkedRoles,
@@ -22,6 +23,7 @@ import {
   type CredentialsContext,
   type CredentialSummary,
   dashboardUrls,
+  firstCreator,
   hasFreshLogin,
   staleLogin,
   summaryOf,
@@ -50,14 +52,10 @@ type NewToken = CredentialSummary & { token: string };
  * @role operator, changes, secret
  */
 export async function createApiToken(context: CredentialsContext, options: ApiTokenOptions): Promise<NewToken> {
-  const { credentials, holder } = context.logins;
   const roles = rolesIn(options.role, options.stacks);
-  const refusal = tokenRefusal(holder, roles);
+  const refusal = tokenRefusal(context.logins.holder, roles);
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
-  const parentId = sourceIdOf(holder, 'token');
-  const parent = parentId === undefined ? undefined : (await credentials.find('token', parentId))?.record;
-  const first = parent?.first_creator ?? parent?.created_by;
-  return createToken(context, options, (name) => `pipeline/${name}`, { roles, sources: [], ...(first && { first_creator: first }) });
+  return createToken(context, options, (name) => `pipeline/${name}`, { roles, sources: [], first_creator: await firstCreator(context) });
 }
 
 /**
@@ -89,22 +87,31 @@ function rolesIn(role: PersonRole, stacks: readonly string[] = []): RoleBinding[
 
 /** `actorOf`: returns the name in the audit for the name of a token. No two tokens of one actor have the same name. */
 async function createToken(
-  { logins: { credentials, holder }, clock }: CredentialsContext,
-  { name: asked, ttlMs }: PersonalTokenOptions,
+  context: CredentialsContext,
+  options: PersonalTokenOptions,
   actorOf: (name: string) => string,
   fields: Pick<NewCredential, 'roles' | 'sources' | 'first_creator'>,
 ): Promise<NewToken> {
+  const { credentials, holder } = context.logins;
+  const { name: asked, ttlMs } = options;
   if (!(ttlMs >= 1000 && ttlMs <= credentialRules.token.lifetimeMs))
     throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, { where: '--ttl', expected: 'from 1s to 365d' });
-  const all = (await credentials.list('token')).map(({ record }) => record);
-  const taken = new Set(all.filter((one) => one.user === actorOf(one.name ?? '') && !isExpired(one, clock.now())).map((one) => one.name));
+  const oldestFirst = async (): Promise<Credential[]> =>
+    (await credentials.list('token'))
+      .sort((a, b) => a.modRevision - b.modRevision)
+      .map(({ record }) => record)
+      .filter((one) => one.user === actorOf(one.name ?? '') && !isExpired(one, context.clock.now()));
+  const taken = new Set((await oldestFirst()).map((one) => one.name));
   const name = asked ?? freeTokenName(fields.roles, taken);
   checkName(name, 'token');
   if (taken.has(name))
     throw new PhotonError('already_exists', `there is a token ${name} already`, { next: 'Choose another name, or revoke that token' });
   const names = { user: actorOf(name), name, created_by: holder.user };
   const { record, secret } = await credentials.create({ type: 'token', ...fields, ...names, lifetimeMs: ttlMs });
-  return { ...summaryOf(record, holder), token: secret };
+  if ((await oldestFirst()).find((one) => one.name === name)?.id === record.id) return { ...summaryOf(record, holder), token: secret };
+  // Another request has taken the name meanwhile: a transaction can't guard a list.
+  await credentials.delete(record, holder.user);
+  return createToken(context, options, actorOf, fields);
 }
 
 /** Lists the API tokens that the caller may see. @role viewer for stacks */
@@ -140,7 +147,7 @@ export function listPasskeys(context: CredentialsContext): Promise<CredentialSum
 
 /**
  * Deletes a passkey. Also ends the sessions that came from it. A user's own needs a login in the last 10 minutes. Throws `not_found` and
- * `api_denied`.
+ * `api_denied`, and `conflict` for the caller's last way to log in.
  * @role viewer for stacks, changes
  */
 export function deletePasskey(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
@@ -160,8 +167,8 @@ export async function createLoginLink(context: CredentialsContext): Promise<{ ur
   return { url: `${url}/login#${secret}`, controllers, expires_at: record.expires_at ?? '' };
 }
 
-function isVisible({ user }: Credential, holder: Holder): boolean {
-  return user === holder.user || manages(holder, []);
+function isVisible(record: Credential, holder: Holder): boolean {
+  return owns(holder, record) || manages(holder, []);
 }
 
 /** Lists the valid credentials that the caller may see, newest first. */
@@ -182,10 +189,17 @@ async function end(context: CredentialsContext, type: CredentialType, id: string
   // The message has no id: it may be the whole secret.
   if (!record || !isVisible(record, holder))
     throw new PhotonError('not_found', `there is no ${type} with this id`, { next: `See: photoncloud-ctl ${type} list` });
-  if (record.user !== holder.user && !manages(holder, record.roles))
+  if (!owns(holder, record) && !manages(holder, record.roles))
     throw new PhotonError('api_denied', `this ${type} is ${describeRoles(record.roles)}, and you are ${describeRoles(holder.roles)}`);
-  if (type === 'passkey' && record.user === holder.user && !(await hasFreshLogin(credentials, holder, context.clock.now())))
-    throw staleLogin();
+  if (type === 'passkey' && record.user === holder.user) await checkOwnPasskey(context, record);
   await credentials.delete(record, holder.user);
   return summaryOf(record, holder);
+}
+
+/** Throws unless the caller may delete this passkey of its own. */
+async function checkOwnPasskey({ clock, logins: { credentials, holder } }: CredentialsContext, { id }: Credential): Promise<void> {
+  if (!(await hasFreshLogin(credentials, holder, clock.now()))) throw staleLogin();
+  const others = (await credentials.list()).map(({ record }) => record).filter((one) => one.id !== id);
+  if (methodsOf(sourceIdOf(holder, 'user'), others).length === 0)
+    throw new PhotonError('conflict', 'this passkey is your only way to log in', { next: 'First set a password, or add another passkey' });
 }

@@ -67,6 +67,13 @@ export function checkedRoles(roles: readonly RoleBinding[]): RoleBinding[] {
   return roles.filter((one, at) => roles.findIndex(({ role, stack }) => role === one.role && stack === one.stack) === at);
 }
 
+/** Returns the caller's name; for a token, the name of the user at the start of the chain of tokens that has created it. */
+export async function firstCreator({ logins: { credentials, holder } }: CredentialsContext): Promise<string> {
+  const id = sourceIdOf(holder, 'token');
+  const token = id === undefined ? undefined : (await credentials.find('token', id))?.record;
+  return token?.first_creator ?? token?.created_by ?? holder.user;
+}
+
 /** Checks whether the caller has proved its login just now, as `isFreshLogin` defines it. */
 export async function hasFreshLogin(credentials: Credentials, holder: Holder, nowMs: number): Promise<boolean> {
   const id = sourceIdOf(holder, 'session');

@@ -40,6 +40,8 @@ export interface OpContext {
   random: Random;
   /** The operator's name in records: the user of the client certificate, or the one with a password, else `user@host`. */
   operator: string;
+  /** Returns when the user or the token got that name, which another may have had before; undefined for other logins. */
+  operatorSince?: () => Promise<string | undefined>;
   /** Set if the person reads only these stacks: a record that `store` does not list may still exist. */
   stacks?: readonly string[];
   /** Absent with direct access: the store then has the role. */

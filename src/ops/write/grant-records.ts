@@ -87,11 +87,13 @@ export class GrantRecords {
   async othersSecrets(after: Service, before: Service | undefined, supplied: readonly SecretVersionId[]): Promise<OthersSecret[]> {
     const used = new Map(secretsOf(after).flatMap(({ version, ...id }) => (version === undefined ? [] : [[version, id] as const])));
     const secrets = used.size === 0 ? [] : await this.valid('secret');
+    const since = (used.size > 0 && (await this.#context.operatorSince?.())) || '';
     return [...used].flatMap(([version, id]) => {
-      const person = secrets.find((one) => secretKey(one) === secretKey(id))?.versions.find((one) => one.version === version)?.created_by;
-      if (person === this.#context.operator || supplied.some((one) => one.version === version)) return [];
+      const stored = secrets.find((one) => secretKey(one) === secretKey(id))?.versions.find((one) => one.version === version);
+      const isOwn = stored?.created_by === this.#context.operator && stored.created_at >= since;
+      if (isOwn || supplied.some((one) => one.version === version)) return [];
       const isNew = !secretsOf(before ?? {}).some((one) => one.version === version);
-      return { name: id.name, version, ...(person !== undefined && { created_by: person }), is_new: isNew };
+      return { name: id.name, version, ...(stored && { created_by: stored.created_by }), is_new: isNew };
     });
   }
 

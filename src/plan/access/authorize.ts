@@ -139,7 +139,7 @@ function mayRead(person: Person, { key, value }: { key: string; value?: string |
   if (person.roles.length === 0) return false;
   if (!parsed) return key === leaderKey(clusterId);
   let fields: Record<string, unknown> | undefined;
-  const shown = { ids: parsed.ids, reader: person.name, fields: () => (fields ??= parseJsonObject(value)) };
+  const shown = { ids: parsed.ids, fields: () => (fields ??= parseJsonObject(value)) };
   return rule?.isSeen?.(stackScopeOf(person, 'viewer', facts), shown) ?? false;
 }
 
@@ -165,10 +165,12 @@ function writeRefusal(person: Person, { after, before, key }: Request & { type: 
   const parsed = parseKey(clusterId, key);
   const rule = parsed && (recordRules[parsed.kind] as RecordRule<AnyRecord>);
   if (!parsed || !rule || rule.toWrite === 'none') return 'only the controller writes it';
-  if (rule.needsOperator && !hasRole(person, 'operator')) {
+  for (const needed of ['operator', 'admin'] as const) {
+    const check = needed === 'admin' ? 'needsAdmin' : 'needsOperator';
+    if (!rule[check] || hasRole(person, needed)) continue;
     const [stored, written] = [before, after].map((value) => recordIn(clusterId, key, value));
-    const what = written && rule.needsOperator(written, stored);
-    if (what !== undefined) return `only an operator ${what}`;
+    const what = written && rule[check](written, stored);
+    if (what !== undefined) return `only an ${needed} ${what}`;
   }
   const role = rule.toWrite ?? 'operator';
   const lack = lackOf(person, role);

@@ -87,14 +87,24 @@ export function sourceIdOf({ sources }: Pick<Holder, 'sources'>, type: 'user' | 
 }
 
 /** Returns the present roles of a user's credential. A personal token, and what came from it, gets no more than it was created with. */
-export function rolesOfUser(record: Credential, { roles }: User): RoleBinding[] {
+export function rolesOfUser(record: Holder & Partial<Credential>, { roles }: User): RoleBinding[] {
   return record.type === 'token' || sourceIdOf(record, 'token') !== undefined ? commonRoles(record.roles, roles) : roles;
 }
 
-/** Checks whether a session may change its user's login: it began in the last ten minutes, and not by a link, which any session creates. */
+/** Checks whether a credential is a session that came from no other session or token, as it does by a link. */
+export function isDirectLogin(record: Pick<Credential, 'type' | 'sources'>): boolean {
+  return record.type === 'session' && (sourceIdOf(record, 'session') ?? sourceIdOf(record, 'token')) === undefined;
+}
+
+/** Checks whether a session may change its user's login: it is direct, and began in the last ten minutes. */
 export function isFreshLogin(session: Credential, nowMs: number): boolean {
-  const isDirect = (sourceIdOf(session, 'session') ?? sourceIdOf(session, 'token')) === undefined;
-  return isDirect && nowMs - (parseTimestamp(session.created_at) ?? 0) <= hourMs / 6;
+  return isDirectLogin(session) && nowMs - (parseTimestamp(session.created_at) ?? 0) <= hourMs / 6;
+}
+
+/** Checks whether a credential is the caller's own. A token owns only itself and what came from it, not the other logins of its user. */
+export function owns(holder: Holder, { id, sources, type, user }: Credential): boolean {
+  const token = sourceIdOf(holder, 'token');
+  return user === holder.user && (token === undefined || [...sources, `${type}/${id}`].includes(`token/${token}`));
 }
 
 /** Checks whether a user may create and revoke credentials with these roles. */
@@ -131,7 +141,7 @@ export interface SourceRecords {
 }
 
 /** Checks whether a source of the credential still exists; a certificate or a provider also with all its roles. */
-export function isBackedBy({ groups = [], roles }: Credential, source: string, records: SourceRecords, nowMs: number): boolean {
+export function isBackedBy({ groups = [], roles }: Holder, source: string, records: SourceRecords, nowMs: number): boolean {
   const { certificate, credential, oidc, revocation, user } = records;
   if (user) return user.disabled !== true && source === `user/${user.login_id}`;
   if (revocation === 'invalid') return false;
@@ -141,11 +151,14 @@ export function isBackedBy({ groups = [], roles }: Credential, source: string, r
   return credential !== undefined && !isExpired(credential, nowMs);
 }
 
-/** Returns the credentials to delete to make room for a new one, or a refusal as text. A session displaces its user's oldest. */
-export function makeRoom(existing: readonly Credential[], { type, user }: Credential, nowMs: number): Credential[] | string {
+/** Returns the credentials to delete to make room for a new one, or a refusal as text. A session displaces the oldest like it. */
+export function makeRoom(existing: readonly Credential[], added: Credential, nowMs: number): Credential[] | string {
+  const { type, user } = added;
   const { most, mostOfPerson } = credentialRules[type];
   const valid = existing.filter((one) => !isExpired(one, nowMs));
-  const own = valid.filter((one) => one.user === user).sort((a, b) => b.created_at.localeCompare(a.created_at));
+  const own = valid
+    .filter((one) => one.user === user && isDirectLogin(one) === isDirectLogin(added))
+    .sort((a, b) => b.created_at.localeCompare(a.created_at));
   const displaced = own.slice(mostOfPerson - 1);
   if (displaced.length > 0 && type !== 'session') return `you have ${mostOfPerson} ${type}s already`;
   if (valid.length - displaced.length >= most) return `the cluster has ${most} ${type}s already`;

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { LoginBudget } from '#model/core/generated.ts';
 import { budgetsOf, spend } from './login-budgets.ts';
 
 const hashes = { source: 'aaaa', account: 'bbbb', known: 'cccc' };
@@ -12,9 +11,9 @@ test('an attempt counts against its address and its name, or only against a know
 
 test('a used budget refills, and one that a wrong clock has written locks no user out', () => {
   const [budget, nowMs] = [{ id: 'source-aaa', burst: 3, refillMs: 1000 }, 1_800_000_000_000];
-  let stored: LoginBudget | undefined;
-  for (let count = 0; count < 3; count++) stored = spend(budget, stored, nowMs) as LoginBudget;
-  const isAllowedAt = (atMs: number) => typeof spend(budget, stored, atMs) === 'object';
+  let stored: string | undefined;
+  for (let count = 0; count < 3; count++) stored = spend(budget, stored, nowMs) as string;
+  const isAllowedAt = (atMs: number) => typeof spend(budget, stored, atMs) === 'string';
   assert.equal(spend(budget, stored, nowMs), 1000);
   assert.deepEqual(
     [999, 1000, -2000, -86_400_000].map((ms) => isAllowedAt(nowMs + ms)),

@@ -1,7 +1,6 @@
 // Limits logins with a password. Pure.
 // Guarantees: names that exist and names that do not are counted alike, in a fixed number of records. No attempt from another address
 // uses up the budget of an address from which the user has logged in before.
-import type { LoginBudget } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 /** `burst` attempts at once, then one in `refillMs`. `known`: one user at a known address. */
@@ -10,6 +9,9 @@ const rules = {
   account: { burst: 10, refillMs: 180_000 },
   known: { burst: 10, refillMs: 180_000 },
 } as const;
+
+/** Wrong codes for TOTP after the right password: ten a day. */
+export const codeBudget = { burst: 10, refillMs: 8_640_000 } as const;
 
 export interface Budget {
   id: string;
@@ -26,11 +28,11 @@ export function budgetsOf(hashes: AttemptHashes, knownSources: readonly string[]
   return types.map((type) => ({ id: `${type}-${hashes[type].slice(0, 3)}`, ...rules[type] }));
 }
 
-/** Returns the record after one more attempt. If the budget is used up, returns the milliseconds until it allows one. */
-export function spend({ burst, id, refillMs }: Budget, stored: LoginBudget | undefined, nowMs: number): LoginBudget | number {
-  const aheadMs = (parseTimestamp(stored?.full_at ?? '') ?? 0) - nowMs;
+/** Returns when a budget is full again, after one more attempt. If it is used up, returns the milliseconds until it allows one. */
+export function spend({ burst, refillMs }: Omit<Budget, 'id'>, fullAt: string | undefined, nowMs: number): string | number {
+  const aheadMs = (parseTimestamp(fullAt ?? '') ?? 0) - nowMs;
   // Only a wrong clock writes a time that far ahead, and it must not lock a user out.
   const usedMs = aheadMs > 2 * burst * refillMs ? 0 : Math.max(0, aheadMs);
   const waitMs = usedMs - (burst - 1) * refillMs;
-  return waitMs > 0 ? waitMs : { budget: id, full_at: timestamp(nowMs + usedMs + refillMs) };
+  return waitMs > 0 ? waitMs : timestamp(nowMs + usedMs + refillMs);
 }

@@ -15,8 +15,6 @@ export interface Shown {
   ids: Readonly<Record<string, string>>;
   /** Undefined if the record is absent, or no JSON. */
   fields(): Readonly<Record<string, unknown>> | undefined;
-  /** The name of the person who reads. */
-  reader: string;
 }
 
 export interface RecordRule<R> {
@@ -26,6 +24,8 @@ export interface RecordRule<R> {
   toWrite?: PersonRole | 'none';
   /** What this change does that needs the role `operator` for the cluster; undefined if `toWrite` is enough. */
   needsOperator?(after: R, before: R | undefined): string | undefined;
+  /** The same for the role `admin`. */
+  needsAdmin?(after: R, before: R | undefined): string | undefined;
   /** Whether a role for these stacks reads the record. */
   isSeen?(scope: StackScope, record: Shown): boolean;
   /** The record without what it says about other stacks. */
@@ -51,9 +51,13 @@ const ofInstance = {
 };
 
 export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
-  cluster: ofAll,
+  // Invitations lead to the addresses in these two, and the page there reads their secret.
+  cluster: {
+    ...ofAll,
+    needsAdmin: ({ dashboard_host: host }, before) => (host && host !== before?.dashboard_host ? 'sets dashboard_host' : undefined),
+  },
+  controller: { ...ofAll, toWrite: 'admin' },
   history: ofAll,
-  controller: ofAll,
   ca: ofAll,
   'master-keys': ofAll,
   liveness: ofAll,
@@ -153,7 +157,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   // Only the controller's chain writes them, so that the actor is true.
   'audit-record': {
     toWrite: 'none',
-    isSeen: (scope, shown) => shown.fields()?.['actor'] === shown.reader || isAbout(scope, shown.fields()?.['subject']),
+    isSeen: (scope, shown) => isAbout(scope, shown.fields()?.['subject']),
   },
   'audit-head': { toWrite: 'none' },
 

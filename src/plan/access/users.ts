@@ -1,10 +1,13 @@
 // Decides about the names of users and tokens, and about changes of users. Pure.
 // Guarantees: a user's name is that of no other actor in the audit. The cluster keeps an admin.
 import type { Credential, User } from '#model/core/generated.ts';
+import { sourceIdOf } from './credentials.ts';
 import { hasRole, type RoleBinding } from './person.ts';
 
 /** `expired`: the invitation was not accepted in time, or the last passkey was deleted. */
 export type UserState = 'active' | 'invited' | 'expired' | 'disabled';
+
+export type LoginMethod = 'password' | 'totp' | 'passkey';
 
 export const mostUsers = 1000;
 
@@ -27,11 +30,19 @@ export function freeTokenName([first]: readonly RoleBinding[], taken: ReadonlySe
   return name;
 }
 
+/** Returns how a user logs in. `login`: its `login_id`. `credentials`: of any users. */
+export function methodsOf(login: string | undefined, credentials: readonly Credential[]): LoginMethod[] {
+  const own = credentials.filter((one) => sourceIdOf(one, 'user') === login);
+  return (['password', 'totp', 'passkey'] as const).filter((method) =>
+    own.some(({ password, type }) => (method === 'totp' ? password?.totp !== undefined : type === method)),
+  );
+}
+
 /** Returns the state of a user. `credentials`: those that have not expired, of any users. */
 export function stateOf({ disabled, login_id: login }: User, credentials: readonly Credential[]): UserState {
   if (disabled) return 'disabled';
-  const types = credentials.filter(({ sources }) => sources.includes(`user/${login}`)).map(({ type }) => type);
-  return types.includes('password') || types.includes('passkey') ? 'active' : types.includes('invitation') ? 'invited' : 'expired';
+  if (methodsOf(login, credentials).length > 0) return 'active';
+  return credentials.some(({ id, type }) => type === 'invitation' && id === login) ? 'invited' : 'expired';
 }
 
 /** Checks whether a user exists, is not disabled, and is an admin of the cluster. */

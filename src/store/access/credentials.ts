@@ -19,15 +19,18 @@ import {
   describeRoles,
   formatSecret,
   type Holder,
+  includesRoles,
   isBackedBy,
+  isDirectLogin,
   isExpired,
   makeRoom,
   parseSecret,
   rolesOfUser,
+  sourceIdOf,
   type SourceRecords,
 } from '#plan/access/credentials.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
-import type { ClusterPorts } from '#platform/ports.ts';
+import type { ClusterPorts, Guard } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import type { Write } from '#store/commit.ts';
 import { getRecord } from '#store/read.ts';
@@ -59,13 +62,31 @@ const attempts = 8;
 export class Credentials {
   readonly users: Users;
   readonly #options: CredentialsOptions;
-  /** By person: logins in a loop would push other acts out of the audit. */
+  /** By person: logins in a loop would push other acts out of the audit. Direct logins count apart, so that no thief can use them up. */
   readonly #created: FailureLimit;
 
-  constructor(options: CredentialsOptions) {
+  constructor(
+    options: CredentialsOptions,
+    created = new FailureLimit({ clock: options.clock, burst: 200, refillMs: 10_000, maxAddresses: 4096 }),
+  ) {
     this.#options = options;
     this.users = new Users(options);
-    this.#created = new FailureLimit({ clock: options.clock, burst: 200, refillMs: 10_000, maxAddresses: 4096 });
+    this.#created = created;
+  }
+
+  /** Returns these credentials and users for a caller. A change then throws `api_denied` if the caller has lost its login or a role. */
+  actingFor(holder: Holder): Credentials {
+    const { audit } = this.#options;
+    const commit: AuditChain['commit'] = async ({ guards = [], writes }, acts) =>
+      audit.commit({ writes, guards: [...guards, ...(await this.#guardsOf(holder))] }, acts);
+    return new Credentials({ ...this.#options, audit: { commit, close: () => audit.close() } }, this.#created);
+  }
+
+  /** Returns when the caller's user, or else its token, was created; undefined for other logins. */
+  async namedSince(holder: Holder): Promise<string | undefined> {
+    if (sourceIdOf(holder, 'user') !== undefined) return (await this.users.find(holder.user))?.created_at;
+    const id = sourceIdOf(holder, 'token');
+    return id === undefined ? undefined : (await this.find('token', id))?.record.created_at;
   }
 
   /**
@@ -76,7 +97,7 @@ export class Credentials {
     const { clock, clusterId, random } = this.#options;
     const { id = random.hex(8), root_expires_at: rootEnd, type } = fields;
     const actor = fields.created_by ?? fields.user;
-    if (this.#created.fail(actor) === 'limited')
+    if (this.#created.fail(`${isDirectLogin(fields)}/${actor}`) === 'limited')
       throw new PhotonError('too_many_requests', `could not create the ${type}: too many logins and new tokens in a short time`, {
         next: 'Wait a minute',
       });
@@ -110,7 +131,7 @@ export class Credentials {
   }
 
   /** Returns the credential with its present roles; undefined if it has expired, or one of its sources has ended. */
-  async current(record: Credential): Promise<Credential | undefined> {
+  async current<C extends Holder & Partial<Credential>>(record: C): Promise<C | undefined> {
     const { clock } = this.#options;
     if (isExpired(record, clock.now())) return undefined;
     const found = await Promise.all(record.sources.map(async (source) => ({ source, ...(await this.#recordsOf(record, source)) })));
@@ -140,12 +161,12 @@ export class Credentials {
     throw new PhotonError('conflict', `could not delete the ${type}: logins kept changing it`, { next: 'Try again' });
   }
 
-  /** Replaces a password, and ends the other sessions of its user. Throws `conflict` if the password was changed or used meanwhile. */
-  async replacePassword(entry: Entry<Credential>, password: NonNullable<Credential['password']>, keptSession: string): Promise<void> {
-    const { key, modRevision: expect, record } = entry;
+  /** Saves a password, and ends the other sessions of its user. Throws `conflict` unless the stored one has the revision `expect`. */
+  async savePassword(record: Credential, expect: number, keptSession: string): Promise<void> {
+    const key = keyOf(this.#options.clusterId, 'credential', 'password', record.id);
     const others = (await this.list('session')).filter((one) => one.record.user === record.user && one.record.id !== keptSession);
-    const writes = [{ key, expect, value: encodeRecord({ ...record, password }) }, ...others.map(deletionOf)];
-    const outcome = await this.#commit(writes, record, 'created', record.user, password.totp === undefined ? 'without TOTP' : 'with TOTP');
+    const writes = [{ key, expect, value: encodeRecord(record) }, ...others.map(deletionOf)];
+    const outcome = await this.#commit(writes, record, 'created', record.user, record.password?.totp ? 'with TOTP' : 'without TOTP');
     if (outcome.status !== 'done')
       throw new PhotonError('conflict', 'could not save the password: a login has changed the records', { next: 'Try again' });
   }
@@ -177,7 +198,22 @@ export class Credentials {
     throw new PhotonError('conflict', `could not create the ${type}: ${room}`, { next });
   }
 
-  async #recordsOf({ user }: Credential, source: string): Promise<SourceRecords> {
+  /** Returns guards that hold until the caller's user changes, or its token or session ends. Throws `api_denied` if that has happened. */
+  async #guardsOf(holder: Holder): Promise<Guard[]> {
+    const { clusterId, store } = this.#options;
+    const keys = holder.sources.flatMap((source) => {
+      const [type = '', id = ''] = source.split('/');
+      if (type === 'user') return keyOf(clusterId, 'user', holder.user);
+      return type === 'token' || type === 'session' ? keyOf(clusterId, 'credential', type, id) : [];
+    });
+    const guards = await Promise.all(keys.map(async (key) => ({ key, modRevision: (await store.get(key)).kv?.modRevision ?? 0 })));
+    // Only now, so that a change between the two reads fails a guard.
+    const current = await this.current(holder);
+    if (!current || !includesRoles(current.roles, holder.roles)) throw changedLogin();
+    return guards;
+  }
+
+  async #recordsOf({ user }: Holder, source: string): Promise<SourceRecords> {
     const [type = '', id = ''] = source.split('/');
     if (type === 'user') return { user: await this.users.find(user) };
     if (type === 'oidc') return { oidc: await this.oidc() };
@@ -204,9 +240,14 @@ export class Credentials {
   }
 }
 
-function subjectOf({ id, name = id, type, user }: Credential): string {
+export function changedLogin(): PhotonError {
+  return new PhotonError('api_denied', 'your login or your roles have changed during this request', { next: 'Try again' });
+}
+
+function subjectOf({ id, name = id, sources, type, user }: Credential): string {
   if (type === 'invitation' || type === 'password') return `user/${user}`;
-  return type === 'token' ? `api-token/${name}` : `${type}/${id}`;
+  if (type !== 'token') return `${type}/${id}`;
+  return sources.length === 0 ? `api-token/${name}` : `api-token/${user}/${name}`;
 }
 
 export function deletionOf({ key, modRevision }: Entry<Credential>): Write {

@@ -6,14 +6,14 @@ import type { User } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseRecord, parseRecords } from '#model/validation/parse-entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { describeRoles, isExpired } from '#plan/access/credentials.ts';
+import { describeRoles } from '#plan/access/credentials.ts';
 import { isEnabledAdmin, isValidName, mostUsers, stateOf } from '#plan/access/users.ts';
-import type { Clock, ClusterStore, KeyValue } from '#platform/ports.ts';
+import type { ClusterStore, KeyValue } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { commit } from '#store/commit.ts';
 import { getRecord, getRecords } from '#store/read.ts';
 
-type UsersOptions = ClusterStore & { clock: Clock; audit: AuditChain };
+type UsersOptions = ClusterStore & { audit: AuditChain };
 
 const attempts = 8;
 
@@ -62,10 +62,9 @@ export class Users {
   }
 
   async #guardOfOtherAdmin(name: string, others: readonly KeyValue[]): Promise<{ key: string; modRevision: number }> {
-    const { clock, clusterId } = this.#options;
-    const credentials = (await getRecords(this.#options, 'credential')).filter((one) => !isExpired(one, clock.now()));
+    const credentials = await getRecords(this.#options, 'credential');
     const admin = others.find((kv) =>
-      parseRecords(clusterId, 'user', [kv]).some((user) => isEnabledAdmin(user) && stateOf(user, credentials) === 'active'),
+      parseRecords(this.#options.clusterId, 'user', [kv]).some((user) => isEnabledAdmin(user) && stateOf(user, credentials) === 'active'),
     );
     if (admin) return { key: admin.key, modRevision: admin.modRevision };
     throw new PhotonError('conflict', `${name} is the last admin; nothing was changed`, {

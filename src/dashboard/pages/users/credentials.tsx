@@ -54,7 +54,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
       ]}
       command={ctl(type, verb, id)}
     >
-      {type === 'passkey' && <p>A user without a password or another passkey then needs a new invitation.</p>}
+      {type === 'passkey' && <p>Another user without a password or a second passkey then needs a new invitation.</p>}
     </Action>
   );
   const withCurrent = (text: ReactNode, { is_current: isCurrent }: Credential) => (

@@ -51,13 +51,18 @@ export function Users() {
   );
 }
 
-function showInvitation({ expires_at: end, name, url }: ResultOf<'inviteUser'>) {
+function showInvitation({ expires_at: end, name, remaining, url }: ResultOf<'inviteUser'>) {
   const hint = (
     <>
       Send it only to {name}. It is shown only now, works once, and expires <Time at={end} />.
     </>
   );
-  return <CopyField label="Invitation link" hint={hint} text={url} />;
+  return (
+    <>
+      <CopyField label="Invitation link" hint={hint} text={url} />
+      {remaining && <Remaining name={name} {...remaining} />}
+    </>
+  );
 }
 
 function Invite() {
@@ -109,6 +114,7 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
         ]}
         command={ctl('user', 'set-roles', name, ...roleArguments(roles))}
         onOpen={() => setRoles(user.roles)}
+        showResult={({ remaining }) => hasAny(remaining) && <Remaining name={name} {...remaining} />}
       >
         <RoleFields roles={roles} onChange={setRoles} />
       </Action>
@@ -134,7 +140,12 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           command={ctl('user', 'disable', name)}
           onOpen={() => setDisabling(true)}
           onClose={() => setDisabling(false)}
-          showResult={(remaining) => <Remaining name={name} {...remaining} />}
+          showResult={(remaining) => (
+            <>
+              <p>{name} is disabled.</p>
+              <Remaining name={name} {...remaining} />
+            </>
+          )}
         />
       )}
       {user.state === 'disabled' && (
@@ -152,12 +163,23 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
   );
 }
 
-function Remaining({ name, tokens, certificate }: { name: string } & ResultOf<'disableUser'>) {
+function hasAny(remaining: ResultOf<'disableUser'>): boolean {
+  return Object.values(remaining).some(({ length }) => length > 0);
+}
+
+function Remaining({ name, tokens, users, ended_invitations: ended, certificate }: { name: string } & ResultOf<'disableUser'>) {
   return (
     <>
-      <p>
-        {name} is disabled{tokens.length === 0 && ', and has created no token of a pipeline that is still valid'}.
-      </p>
+      {ended.length > 0 && (
+        <Notice tone="warn" title={`The open invitations from ${name} have ended`}>
+          <p>Invite these users again: {ended.join(', ')}</p>
+        </Notice>
+      )}
+      {users.length > 0 && (
+        <Notice tone="warn" title={`${name} has invited these users, and so could have set their logins`}>
+          <p>{users.join(', ')}</p>
+        </Notice>
+      )}
       {tokens.length > 0 && (
         <Notice tone="warn" title={`${name} has created these tokens, which stay valid`}>
           {tokens.map(({ id, roles, user }) => (

@@ -23,11 +23,15 @@ export const tour: Tour = async (ops, context) => {
   assert.ok(user);
   const createToken = async () => (await ops.createPersonalToken(as(holderOfUser(user)), { ttlMs: 60_000 })).name;
   assert.deepEqual([await createToken(), await createToken()], ['deployer-shop', 'deployer-shop-2']);
+  assert.equal(await credentials.namedSince(holderOfUser(user)), user.created_at);
   await assert.rejects(ops.createPersonalToken(admin, { ttlMs: 60_000 }), { code: 'unsupported' });
   await context.clock.advance(8 * 86_400_000);
   assert.deepEqual(await states(), ['expired']);
   await assert.rejects(ops.deleteUser(admin, { name: 'anna' }), { code: 'conflict' });
-  assert.deepEqual([await ops.disableUser(admin, { name: 'anna' }), await states()], [{ tokens: [] }, ['disabled']]);
+  assert.deepEqual(
+    [await ops.disableUser(admin, { name: 'anna' }), await states()],
+    [{ tokens: [], users: [], ended_invitations: [] }, ['disabled']],
+  );
   await ops.deleteUser(admin, { name: 'anna' });
   assert.deepEqual([await states(), await credentials.list()], [[], []]);
 };

@@ -12,7 +12,8 @@ import { type OfService, useStackOf } from './service.ts';
 function linesOf(value: unknown, path = ''): string[] {
   const isPlain = (one: unknown): boolean => typeof one !== 'object' || one === null;
   if (value === undefined) return [];
-  if (isPlain(value) || (Array.isArray(value) && value.every(isPlain))) return [`${path && `${path}: `}${[value].flat().join(' ')}`];
+  if (isPlain(value) || (Array.isArray(value) && value.every(isPlain)))
+    return [`${path && `${path}: `}${([value].flat() as (string | number | boolean)[]).join(' ')}`];
   return Object.entries(value as object).flatMap(([name, one]) => linesOf(one, `${path} ${name.replaceAll('_', ' ')}`.trim()));
 }
 

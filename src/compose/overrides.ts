@@ -10,7 +10,10 @@ export function withOverrides<P extends Piece>(piece: P, { project, service }: S
   const { databases = [], routes = [] } = (ownField(overrides, name) ?? {}) as ServiceOverrides;
   const variables = project.cluster.ofService(name);
   const result = { ...piece };
-  const added = routes.filter(({ host }) => !piece.routes?.some((one) => one.host === host && (one.path ?? '/') === '/'));
+  const own = piece.routes?.filter(({ host, path = '/' }) => host !== undefined && path === '/') ?? [];
+  // A route without a port follows that of the files, which an update may change.
+  const port = own[0]?.port;
+  const added = routes.filter(({ host }) => !own.some((one) => one.host === host)).map((one) => ({ ...(port && { port }), ...one }));
   if (added.length > 0) result.routes = [...(piece.routes ?? []), ...added];
   // Apps come with a default for the URL of their database.
   const replaced = new Set([...databases.map(({ env }) => env), ...variables.map(([one]) => one)]);

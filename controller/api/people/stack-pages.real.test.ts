@@ -150,6 +150,18 @@ test("an edit outlasts other tabs and a colleague's deployment, which it replace
   });
 });
 
+test('a grant for kept files is offered only beside the values of the variables', async () => {
+  await field('Content of compose.yaml').fill(compose(2, '    cap_add: [NET_ADMIN]').replace('demo', 'hidden-so-far'));
+  await button('Deploy').click();
+  await dialog().getByText('Select Deploy to see its environment variables').waitFor();
+  assert.equal(await field('Grant this host access').count(), 0);
+  await dialog().getByRole('button', { name: 'Deploy', exact: true }).click();
+  await dialog().getByText('MODE="hidden-so-far"').waitFor();
+  assert.equal((await stored<Stack>('stack', 'shop')).deployments?.length, 6);
+  await field('Grant this host access').check();
+  await confirm('Deploy');
+});
+
 test('a viewer is offered no change and gets no file, and a deployer of another stack sees nothing', async () => {
   const viewer = await logIn({ role: 'viewer' });
   await visit('/stacks/shop/edit', viewer);
@@ -225,6 +237,7 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   });
   await button('Approve').click();
   await dialog().getByRole('button', { name: 'Approve' }).click();
+  await dialog().getByText('MODE="demo"').waitFor();
   await field('Grant this host access').check();
   await confirm('Approve');
   await button('Pause').click();

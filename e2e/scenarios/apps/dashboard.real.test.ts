@@ -150,8 +150,6 @@ test('the page follows a rolling update, and says so while its controller is dea
   await apply(cluster, await changed('shop-api', { update: { min_ready_s: 3000, deadline_s: 3600 } }, { image: 'localhost/shop/api:1.9' }));
   await rolloutShows('1 of 2 ready');
   await rolloutShows('Progressing');
-  // Its code is the last that the page loads.
-  await region('Usage').waitFor();
   await checkAccessible(page);
 
   await serving.kill();

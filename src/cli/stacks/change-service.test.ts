@@ -50,7 +50,7 @@ test('a domain outlasts deployments, does not pause a repository, and goes with 
   await expect(domain('remove', 'shop-web', 'shop.example.org'), 0);
   assert.deepEqual((await service()).routes, [{ host: 'www.example.org', port: 9090 }]);
   assert.deepEqual((await context.ops.listServices({ service: 'shop-web' }))[0]?.urls, ['https://www.example.org']);
-  await expect(stack(['history']), 0, /domain www.example.org +web\n/);
+  await expect(stack(['history']), 0, /new domain www.example.org +web\n/);
   await expect(stack(['delete', '--force']), 0);
   await deploy(files());
   assert.equal((await service()).routes, undefined);
@@ -86,6 +86,50 @@ test('a database replaces the variable of the files, outlasts deployments, and c
   await expect(run(context, ['env', 'set', 'shop-web', 'URL'], { input: 'other' }), 2, /comes from the secret/);
   await collect(context.ops.changeService({ service: 'shop-web', databases: { URL: null } }));
   await expect(stack(['env', 'web']), 0, /URL=none/);
+});
+
+test('a later deployment warns of a domain that lacks new access rules, and moves it to the new port', async (t) => {
+  const { context, deploy, service } = await stackProject(t);
+  await deploy(files(1, 'x-photoncloud: { routes: [{ host: a.example.org, port: 3000 }] }'));
+  await expect(run(context, ['domain', 'add', 'shop-web', 'b.example.org']), 0);
+  const printed = await deploy(files(1, 'x-photoncloud: { routes: [{ host: a.example.org, port: 8080, allow: [10.0.0.0/8] }] }'));
+  assert.match(printed, /b.example.org is open to every client/);
+  const { extra_ports: extra, ports, routes } = await service();
+  assert.deepEqual([ports, extra, routes?.[1]], [{ http: 8080 }, undefined, { host: 'b.example.org' }]);
+});
+
+test('an attached database outlasts the deletion of its stack, stops a rename, and can be detached from a service that is gone', async (t) => {
+  const { context, deploy, file, record, service, stack, write } = await stackProject(t);
+  await deploy(files());
+  await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
+  await expect(run(context, ['env', 'set', 'shop-web', 'URL'], { input: 'external' }), 0);
+  await collect(context.ops.changeService({ service: 'shop-web', databases: { URL: { server: 'main' } } }));
+  await expect(stack(['delete', '--force']), 0, /its services get the domains and databases/);
+  await deploy(files());
+  assert.deepEqual((await service()).databases, [{ server: 'main', env: 'URL' }]);
+  write({ 'compose.yaml': files()['compose.yaml'].replace('web:', 'app:') });
+  await expect(stack(['deploy', '-f', file]), 2, /shop-app would start without its database/);
+  await expect(run(context, ['delete', 'service', 'shop-web']), 0);
+  await expect(stack(['deploy', '-f', file]), 0, /The files do not have shop-web, so no service gets its URL/);
+  await expect(run(context, ['db', 'detach', 'shop-web', '--env', 'URL']), 0);
+  assert.equal((await record())?.overrides, undefined);
+});
+
+test('--allow-host-access does not cover a variable that an attached database gives', async (t) => {
+  const { context, deploy, file, stack, write } = await stackProject(t);
+  await deploy(files());
+  await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'db', stack: 'shop', resources: {} });
+  await collect(context.ops.changeService({ service: 'shop-web', databases: { NODE_OPTIONS: { server: 'shop-db' } } }));
+  write(files(1, 'cap_add: [NET_ADMIN]'));
+  await expect(stack(['deploy', '-f', file, '--allow-host-access']), 2, /a deployer may have set/);
+});
+
+test("an operator's change of a service creates no database that its record asks for", async (t) => {
+  const { context } = await stackProject(t);
+  await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
+  const planted = { name: 'shop-x', stack: 'shop', protocol: 'http', ports: { http: 80 }, run: { image: 'localhost/x' } };
+  await putAs(context, keyOf('demo', 'service', 'shop-x'), { ...planted, databases: [{ server: 'main', env: 'URL' }] });
+  await expect(run(context, ['domain', 'add', 'shop-x', 'x.example.org']), 2, /asks for a new database/);
 });
 
 test('a service without compose files gets each change in its record, and loses it again', async (t) => {
@@ -130,6 +174,7 @@ test('domain check compares the DNS with the ingress nodes, and reports a privat
     run({ ...context, resolveHost: () => Promise.resolve(found) }, ['domain', 'check', host]);
   await expect(check(['10.0.0.1']), 0, /resolves to 10.0.0.1/);
   await expect(check(['10.0.0.1', '2a00::1']), 1, /resolves to 2a00::1, not to an ingress node/);
+  await expect(check(['10.0.0.1', '10.9.9.9']), 1, /but also to another address/);
   await expect(check(undefined), 1, /could not look up/);
   await expect(check(undefined, 'shop.local'), 0, /needs no DNS record/);
   const missing = await expect(check([]), 1, /Add a DNS record that points to 10.0.0.1/);

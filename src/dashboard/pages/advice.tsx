@@ -43,15 +43,24 @@ export function Advice() {
 function Run({ command, label, names, remedy: { input, note, operation } }: Found & { remedy: Remedy }) {
   const [isDone, setDone] = useState(false);
   const { data: allowed } = useOperation('canI', { operation }, { watch: [] });
+  // A link can come from a text of a repository or an app.
+  const problems = useOperation('listProblems', {});
+  const cause = problems.data?.find(({ advice }) => `${advice} `.replaceAll(/[.,;] /g, ' ').includes(`${command} `));
   if (isDone) return <Done />;
   return (
     <div className="card padded column">
+      {cause && <Paragraph text={`${cause.subject}: ${cause.message}`} />}
+      {!cause && !problems.isPending && (
+        <Notice tone="warn" title="No present problem has exactly this advice">
+          <p>Check where the link came from: a repository or an app can put such advice into a message.</p>
+        </Notice>
+      )}
       <Paragraph text={`${note}.`} />
       {allowed?.allowed === false && <p className="muted">Your roles do not allow this. Send the address of this page to an operator.</p>}
       <div className="row">
         <Action
           label={wordsOf(label.split(' ')[0] ?? '')}
-          look="primary"
+          look={cause ? 'primary' : 'danger'}
           title={`Confirm: ${label}`}
           operation={operation}
           input={input}

@@ -1,6 +1,6 @@
 // Shows and changes the environment variables of a stack, or of one service.
 import { useMutation } from '@tanstack/react-query';
-import { type ReactNode, useEffect } from 'react';
+import { type ReactNode, useEffect, useState } from 'react';
 import { useMay } from '#dashboard/api/person.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
@@ -98,19 +98,29 @@ function changeOf({ stack, service }: Owner, name: string, value: string | null)
       } as const);
 }
 
-function Change({ owner, label, name, value = '' }: { owner: Owner; label: string; name?: string; value?: string | undefined }) {
-  const { values, bind, reset } = useFields({ name: name ?? '', value });
+function Change({ owner, label, name, value }: { owner: Owner; label: string; name?: string; value?: string | undefined }) {
+  const { values, bind, reset } = useFields({ name: name ?? '', value: value ?? '' });
+  const [isTouched, setTouched] = useState(false);
   return (
     <Action
       label={label}
       title={name === undefined ? `Add a variable to ${owner.service ?? owner.stack}` : `Change ${name}`}
-      isIncomplete={values.name.trim() === '' || values.value === value}
+      isIncomplete={values.name.trim() === '' || !isTouched || values.value === value}
       onOpen={reset}
-      onClose={reset}
+      onClose={() => {
+        reset();
+        setTouched(false);
+      }}
       {...changeOf(owner, values.name.trim(), values.value)}
     >
       {name === undefined && <TextField label="Name" required {...bind('name')} />}
-      <TextArea label="Value" rows={2} {...bind('value')} />
+      <TextArea
+        label="Value"
+        rows={2}
+        hint={/^\s|\s$/.test(values.value) && 'It begins or ends with a space or a line break, which the app gets too'}
+        onFocus={() => setTouched(true)}
+        {...bind('value')}
+      />
     </Action>
   );
 }

@@ -1,7 +1,7 @@
 // The one way in which the dashboard changes something.
 // Guarantees: nothing is written before the person has seen the difference and confirmed it. Host access is granted only for the
 // requests that were shown. An action that the person's roles do not allow is not offered.
-import { useMutation } from '@tanstack/react-query';
+import { useMutation, useQuery } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useId, useRef, useState } from 'react';
 import { call, RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
@@ -73,7 +73,6 @@ function checkWritten(result: unknown): void {
 }
 
 function useConfirmation<N extends OperationName>({ operation, input, isIncomplete, onProgress }: ActionProps<N>) {
-  const dryRun = useDryRun(operation, isIncomplete ? undefined : input);
   const change = useMutation({
     gcTime: 0,
     async mutationFn(confirmed: readonly string[]) {
@@ -87,14 +86,43 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
     },
     onSettled: () => noteChanges(),
   });
+  const dryRun = useDryRun(operation, isIncomplete ? undefined : input, { isWriting: change.isPending || change.isSuccess });
   const needed = change.error instanceof RequestError ? change.error.problem.grant_needed : undefined;
   const requests = (needed?.requests as AccessRequest[] | undefined) ?? dryRun?.preview?.host_access ?? [];
   const mayGrant = useMay('addGrant') && needed?.may_grant !== false;
   // Other operations, such as a restart, take no confirmation: their error says how to grant.
   const isAsked = mayGrant && requests.length > 0 && (dryRun !== undefined || granting.has(operation));
-  return { dryRun, change, requests, isAsked, isExplained: isAsked && needed !== undefined };
+  const isOwn = (request: AccessRequest): boolean => !request.is_stored && ofOwnFiles.has(operation);
+  const values = useValues(isAsked ? requests.filter((request) => !isOwn(request)) : [], needed !== undefined);
+  return { dryRun, change, requests, values, isAsked, isExplained: isAsked && needed !== undefined };
 }
 
+/** Reads the environment variables of these requests, by their id: one such as LD_PRELOAD decides what executes. Undefined if they have none. */
+function useValues(requests: readonly AccessRequest[], isRefused: boolean) {
+  const uses = requests.flatMap(({ executes, id, stack }) =>
+    (executes.run?.secrets ?? []).flatMap((use) => (use.variables ? { ...use, id, stack } : [])),
+  );
+  const query = useQuery({
+    // The controller stores new values only when it refuses the change for lack of a grant.
+    queryKey: ['values', uses, isRefused],
+    async queryFn() {
+      const lines: { id: string; line: string }[] = [];
+      for (const { id, name, stack, variables = {}, version } of uses) {
+        const { value } = await call('showSecret', { name, stack, version });
+        const all = new Map<string, string>(JSON.parse(new TextDecoder().decode(Uint8Array.from(atob(value), (one) => one.charCodeAt(0)))));
+        lines.push(...Object.keys(variables).map((one) => ({ id, line: `${one}=${JSON.stringify(all.get(one))}` })));
+      }
+      return lines;
+    },
+    enabled: uses.length > 0,
+    staleTime: 'static',
+    refetchInterval: false,
+    gcTime: 0,
+  });
+  return uses.length > 0 ? query : undefined;
+}
+
+const ofOwnFiles = new Set<OperationName>(['applyDocuments', 'deployApp', 'deployStack']);
 const granting = new Set<OperationName>([
   'addGrant',
   'undoRollout',
@@ -105,16 +133,35 @@ const granting = new Set<OperationName>([
   'setSecret',
 ]);
 
+function Requests({
+  label,
+  requests,
+  values,
+  isExplained,
+}: { label: string } & Pick<ReturnType<typeof useConfirmation>, 'requests' | 'values' | 'isExplained'>) {
+  const linesOf = (request: AccessRequest) => values?.data?.flatMap(({ id, line }) => (id === request.id ? line : []));
+  return (
+    <>
+      {requests.map((request) => (
+        <HostAccess key={request.id} request={request} variables={linesOf(request)} />
+      ))}
+      {values?.error && isExplained && <Failure error={values.error} />}
+      {values?.error && !isExplained && <p>Select {label} to see its environment variables. You grant the access after that.</p>}
+    </>
+  );
+}
+
 function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } = props;
-  const { dryRun, change, requests, isAsked, isExplained } = useConfirmation(props);
+  const { dryRun, change, requests, values, isAsked, isExplained } = useConfirmation(props);
   const [agreed, setAgreed] = useState('');
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
   useEffect(() => dialog.current?.showModal(), []);
-  const ids = isAsked ? requests.map(({ id }) => id) : [];
+  // Without the values, the button only asks the controller for them.
+  const ids = isAsked && values?.isSuccess !== false ? requests.map(({ id }) => id) : [];
   const isAgreed = ids.length === 0 || agreed === ids.join();
-  const isReady = !isIncomplete && !change.isPending && isAgreed && dryRun?.hasPassed !== false;
+  const isReady = !isIncomplete && !change.isPending && !values?.isPending && isAgreed && dryRun?.hasPassed !== false;
   const onSuccess = (result: ResultOf<N>): void => {
     if (!showResult?.(result)) dialog.current?.close();
     onDone?.(result);
@@ -139,10 +186,8 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
                 {(preview) => <Planned preview={preview} />}
               </Outcome>
             )}
-            {requests.map((request) => (
-              <HostAccess key={request.id} request={request} />
-            ))}
-            {isAsked && (
+            <Requests label={label} requests={requests} values={values} isExplained={isExplained} />
+            {ids.length > 0 && (
               <label className="row">
                 <input type="checkbox" checked={isAgreed} onChange={({ target }) => setAgreed(target.checked ? ids.join() : '')} />
                 Grant this host access

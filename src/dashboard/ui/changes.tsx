@@ -88,7 +88,7 @@ export function Planned({ preview: { changes, actions, blocked, warnings = [] } 
   );
 }
 
-export function HostAccess({ request }: { request: AccessRequest }) {
+export function HostAccess({ request, variables = [] }: { request: AccessRequest; variables?: readonly string[] | undefined }) {
   const { service, access, granted, executes, placement, secrets = [] } = request;
   return (
     <Notice tone="warn" title={`${service} asks for access to the machines that run it`}>
@@ -106,6 +106,7 @@ export function HostAccess({ request }: { request: AccessRequest }) {
           It gets the secret <code>{name}</code>, which {author} has set.
         </p>
       ))}
+      {variables.length > 0 && <Output label={`Environment variables of ${service}`} text={variables.join('\n')} />}
       <details open={request.is_stored}>
         <summary>What it executes, and where</summary>
         <Output label={`What ${service} executes`} text={JSON.stringify({ ...executes, placement }, undefined, 2)} />

@@ -38,12 +38,12 @@ export function useSettled(text: string): string {
 export type DryRun = NonNullable<ReturnType<typeof useDryRun>>;
 
 /** Runs the dry run of an operation; undefined if it has none, or without an input. `preview` is that of exactly this input. */
-export function useDryRun<N extends OperationName>(operation: N, input: InputOf<N> | undefined) {
+export function useDryRun<N extends OperationName>(operation: N, input: InputOf<N> | undefined, dialog?: { isWriting: boolean }) {
   const name = dryRuns[operation];
   const text = name && input ? JSON.stringify(name === operation ? { ...input, dryRun: true } : input) : '';
   const settled = useSettled(text);
   const query = useQuery({
-    queryKey: ['dryRun', name, settled],
+    queryKey: ['dryRun', name, settled, dialog !== undefined],
     // The findings explain a refusal, so it is a part of the answer.
     async queryFn({ signal }) {
       const events: StackEvent[] = [];
@@ -52,8 +52,9 @@ export function useDryRun<N extends OperationName>(operation: N, input: InputOf<
       const outcome: Error | Preview | undefined = Array.isArray(result) ? events.find((one) => one.type === 'preview')?.preview : result;
       return { events, outcome };
     },
-    enabled: settled !== '',
-    meta: { watch: [] },
+    enabled: settled !== '' && !dialog?.isWriting,
+    // A user must not confirm a difference that a colleague's change has made wrong.
+    meta: { watch: dialog ? ['stack', 'service', 'catalog'] : [] },
     refetchInterval: false,
     placeholderData: keepPreviousData,
     gcTime: 0,
@@ -62,7 +63,7 @@ export function useDryRun<N extends OperationName>(operation: N, input: InputOf<
   const isCurrent = settled === text && !query.isPlaceholderData && query.isFetchedAfterMount;
   const { events = [], outcome } = (isCurrent && query.data) || {};
   const preview = outcome instanceof Error ? undefined : outcome;
-  return { query, isCurrent, events, preview, hasPassed: isCurrent && !(outcome instanceof Error) };
+  return { query, isCurrent, events, preview, hasPassed: isCurrent && !query.isFetching && !(outcome instanceof Error) };
 }
 
 /** Returns the findings about a file; undefined while they are those of an earlier text. */

@@ -11,9 +11,12 @@ import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { checkHostName } from '#ops/ingress/dns.ts';
 import { applyRecords, diffRecords } from '#ops/records/apply.ts';
 import type { ChangeEvent, DryRun } from './events.ts';
-import { type Content, readContent, readStackRecord } from './record.ts';
+import { refuseChanged } from './claim.ts';
+import { warnOfOpenHosts } from './overrides.ts';
+import { changeStackRecord, type Content, readContent, readStackRecord } from './record.ts';
 import { redeploy, subjectOf } from './redeploy.ts';
 import { checkChange, readValid } from '#ops/store/change.ts';
+import { readOne, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
@@ -45,19 +48,19 @@ type Route = NonNullable<Service['routes']>[number];
  */
 export async function* changeService(context: ChangeContext, input: ChangeInput): Changing {
   const { databases = {}, domains = {}, service: name, variables = {}, ...options } = input;
-  const { modRevision, record: service } = await readValid(context, 'service', [name]);
   const changes = { databases, domains, variables };
+  const left = (await readOne(context, 'service', [name])) ? undefined : await findLeftOverrides(context, name);
+  if (left) return yield* removeLeft(context, left, name, changes, options);
+  const { modRevision, record: service } = await readValid(context, 'service', [name]);
   checkChanges(service, changes);
-  const guarded = service.routes?.find((route) => route.basic_auth ?? route.forward_auth ?? route.allow);
-  for (const host of guarded ? Object.keys(domains).filter((one) => domains[one]) : [])
-    yield {
-      type: 'warning',
-      message: `${host} is open to every client: it does not get the access rules of ${guarded?.host ?? 'the other routes'}`,
-    };
   const stack = service.stack === undefined ? undefined : await readStackRecord(context, service.stack);
   const kept = stack?.deployments && (await readContent(context, stack));
-  if (stack && kept && (await isInFiles(context, stack.stack, kept.content, name)))
+  if (stack && kept && (await isInFiles(context, stack.stack, kept.content, service)))
     return yield* changeInStack(context, { record: stack, ...kept }, service, changes, options);
+  yield* warnOfOpenHosts(
+    service,
+    Object.keys(domains).filter((host) => domains[host]),
+  );
   if (Object.values(variables).some((value) => value !== null))
     yield { type: 'warning', message: `Every viewer can read the environment variables of ${name}. For a password, use a secret` };
   const record = changedRecord(service, changes);
@@ -65,6 +68,14 @@ export async function* changeService(context: ChangeContext, input: ChangeInput)
   const records = { contents: [], manifests: [{ ...manifestOf(context, record, 'the change'), readAt: modRevision, isStored: true }] };
   const { dryRun, ...consent } = options;
   const preview = { ...(await diffRecords(context, records, consent)), warnings: [] };
+  const chosen = chosenJobs(record, changes);
+  const planted = preview.changes.find(({ action, id, kind }) => kind === 'service' && action === 'create' && !chosen.includes(id));
+  if (planted && service.stack !== undefined)
+    throw refusal(
+      service,
+      `its record asks for a new database (${planted.id}), which any deployer of its stack may have written`,
+      'Detach that database, or attach it yourself',
+    );
   if (dryRun) {
     yield { type: 'preview', preview };
     return [];
@@ -80,7 +91,12 @@ type AllChanges = { [Field in keyof Changes]-?: NonNullable<Changes[Field]> };
 const removedIn = (changes: Readonly<Record<string, unknown>>): string[] => Object.keys(changes).filter((key) => changes[key] === null);
 const isRoot = ({ path = '/' }: Route): boolean => path === '/';
 
-function refusal({ name }: Service, problem: string, next?: string): PhotonError {
+/** Returns the jobs of the databases that the changes add. */
+function chosenJobs(service: Service, { databases }: AllChanges): string[] {
+  return requestedDatabasesOf(service).flatMap((one) => (ownField(databases, one.env) ? jobNameOf(one) : []));
+}
+
+function refusal({ name }: Pick<Service, 'name'>, problem: string, next?: string): PhotonError {
   return new PhotonError('invalid_argument', `${problem}; nothing was written`, { where: `service/${name}`, next });
 }
 
@@ -110,14 +126,15 @@ function checkChanges(service: Service, { databases, domains, variables }: AllCh
 }
 
 /** Returns the routes and databases of a record, or of its overrides, after the changes. */
-function changedLists(service: Service, before: Pick<Service, 'databases' | 'routes'>, { databases, domains }: AllChanges) {
-  const usual = service.routes?.find((route) => route.host !== undefined && isRoot(route));
-  const main = service.ports[service.protocol];
+function changedLists(service: Service | undefined, before: Pick<Service, 'databases' | 'routes'>, { databases, domains }: AllChanges) {
+  const first = service?.routes?.find((route) => route.host !== undefined && isRoot(route));
+  const usual = before.routes?.find(({ host }) => host === first?.host);
+  const main = service?.ports[service.protocol];
   const lists = {
     routes: [
       ...(before.routes ?? []).filter(({ host = '' }) => ownField(domains, host) !== null),
       ...Object.entries(domains).flatMap(([host, one]) => {
-        const port = one?.port ?? usual?.port ?? (usual || service.protocol !== 'tcp' ? main : undefined);
+        const port = one?.port ?? usual?.port;
         // In a record, a route names only an extra port.
         return one ? { host, ...(port !== undefined && (before !== service || port !== main) && { port }) } : [];
       }),
@@ -175,11 +192,43 @@ function changedRecord(service: Service, changes: AllChanges): Service {
   };
 }
 
-/** Checks whether a deployment would replace the record of a service. Manifests can add others to a stack. */
-async function isInFiles(context: ChangeContext, stack: string, { bundle, variables }: Content, service: string): Promise<boolean> {
+async function findLeftOverrides(context: ChangeContext, service: string): Promise<Stack | undefined> {
+  return (await readRecords(context, 'stack')).find(({ overrides = {} }) => Object.hasOwn(overrides, service));
+}
+
+function overridesWith({ overrides }: Stack, service: string, own: object): NonNullable<Stack['overrides']> {
+  return Object.fromEntries(Object.entries({ ...overrides, [service]: own }).filter(([, one]) => Object.keys(one).length > 0));
+}
+
+/** Removes domains and databases that the record of a stack keeps for a service that is gone. */
+async function* removeLeft(context: ChangeContext, read: Stack, name: string, changes: AllChanges, { dryRun }: DryRun): Changing {
+  const before = read.overrides?.[name] ?? {};
+  const isAdded = Object.values({ ...changes.variables, ...changes.domains, ...changes.databases }).some((one) => one !== null);
+  if (isAdded || firstMissing(before, [], changes) !== undefined)
+    throw refusal({ name }, 'it does not exist, so only the domains and databases that it had can be removed');
+  const overrides = overridesWith(read, name, changedLists(undefined, before, changes));
+  if (!dryRun)
+    await changeStackRecord(context, read.stack, (record) => {
+      refuseChanged(context, record, read);
+      return { ...record, overrides: Object.keys(overrides).length > 0 ? overrides : undefined };
+    });
+  yield {
+    type: 'note',
+    message: `A later service ${name} does not get ${Object.keys({ ...changes.domains, ...changes.databases }).join(', ')}`,
+  };
+  return [];
+}
+
+/**
+ * Checks whether a deployment would replace the record of a service; manifests can add others to a stack. Throws `invalid_argument` for one
+ * whose profile is not enabled.
+ */
+async function isInFiles(context: ChangeContext, stack: string, { bundle, variables }: Content, service: Service): Promise<boolean> {
   const built = new Set(Object.keys(bundle.built ?? {}));
-  const { findings, project } = await parse(context, 'compose', bundle, { stack, built, clusterVariables: variables });
-  return project.services.has(service) || findings.some(({ effect }) => effect === 'refused');
+  const { findings, inactive, project } = await parse(context, 'compose', bundle, { stack, built, clusterVariables: variables });
+  if (inactive.includes(service.name))
+    throw refusal(service, 'its profile was not enabled in the last deployment', 'Deploy it with --profile first');
+  return project.services.has(service.name) || findings.some(({ effect }) => effect === 'refused');
 }
 
 async function* changeInStack(
@@ -196,20 +245,24 @@ async function* changeInStack(
   const missing = firstMissing(before, names, changes);
   if (missing !== undefined) throw refusal(service, `${missing} was not added in the cluster`, whereToChange(record));
   const own = changedLists(service, before, changes) as ServiceOverrides;
-  const overrides = Object.fromEntries(Object.entries({ ...all, [name]: own }).filter(([, one]) => Object.keys(one).length > 0));
+  const overrides = overridesWith(record, name, own);
   checkChange('stack', [stack], { ...record, overrides });
-  const setVariables = Object.fromEntries(Object.entries(changes.variables).map(([one, value]) => [serviceVariable(name, one), value]));
+  // A database replaces a variable with its name.
+  const replaced = names.filter((one) => ownField(changes.databases, one)).map((one) => [one, null] as const);
+  const setVariables = Object.fromEntries(
+    [...replaced, ...Object.entries(changes.variables)].map(([one, value]) => [serviceVariable(name, one), value]),
+  );
   const others = [
-    ...Object.keys(changes.domains).map((host) => `domain ${host}`),
-    ...Object.keys(changes.databases).map((env) => `database ${env}`),
+    ...Object.entries(changes.domains).map(([host, one]) => `${one ? 'new' : 'removed'} domain ${host}`),
+    ...Object.entries(changes.databases).map(([env, one]) => `${one ? 'new' : 'removed'} database in ${env}`),
   ];
   const origin = {
     type: others.length > 0 ? 'overrides' : 'variables',
     subject: subjectOf([...others, ...Object.keys(setVariables)]),
   } as const;
-  const jobs = requestedDatabasesOf({ ...service, databases: own.databases ?? [] }).filter(({ env }) => ownField(changes.databases, env));
+  const jobs = chosenJobs({ ...service, databases: own.databases ?? [] }, changes);
   const input = { ...options, stack, bundle: content.bundle, basedOn: deployment.number, origin, setVariables };
-  return yield* redeploy(context, content, input, { type: 'edit', seen: {}, changed: [], overrides, jobs: jobs.map(jobNameOf) });
+  return yield* redeploy(context, content, input, { type: 'edit', seen: {}, changed: [], overrides, jobs });
 }
 
 /** Says how to change what a service has from the source of its stack. */

@@ -67,8 +67,7 @@ export async function* deleteStack(
   if (record) refuseOthers(context, record, undefined);
   // First, so that the source does not deploy the services again.
   await disconnectStack(context, { stack });
-  if (record?.source ?? record?.overrides)
-    await changeStackRecord(context, stack, (one) => ({ ...one, source: undefined, overrides: undefined }));
+  if (record?.source) await changeStackRecord(context, stack, (one) => ({ ...one, source: undefined }));
   const secrets = await secretNames(context, stack);
   const records = yield* deleteWithSecrets(context, stack, [...services, ...policies], secrets);
   const failure = isComplete(records) && !hasData ? await deleteRecord(context, stack, secrets) : undefined;
@@ -79,6 +78,8 @@ export async function* deleteStack(
   if (failure && !purge)
     yield { type: 'warning', message: `could not delete ${history}: ${failure.error?.message}. To retry: ${purgeCommand(stack)}` };
   if (record && isComplete(records) && !failure) yield { type: 'note', message: hasData ? stays : `Deleted ${history}` };
+  if (record?.overrides && hasData)
+    yield { type: 'note', message: 'If you deploy it again, its services get the domains and databases that were added to them' };
   const created = secrets.filter((name) => !isOfDeployment(name) && !isOfRecord(stack)(name));
   if (created.length > 0)
     yield { type: 'note', message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}` };

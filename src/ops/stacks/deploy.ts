@@ -59,6 +59,7 @@ import type { StackEvent } from './events.ts';
 import { checkNamedNodes, findExisting } from './existing.ts';
 import { findAttachments } from './external-networks.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
+import { hasAddedDatabase, hasUnappliedOverrides, remarkOverrides } from './overrides.ts';
 import { planPulls, type PullInput } from './pulls.ts';
 import { requestReturn } from './hand-back.ts';
 import {
@@ -73,7 +74,7 @@ import {
 import { type Content, largestPlainContent, recordOrEmpty } from './record.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
-import { type Basis, hasUnappliedOverrides, refuseBeyondStack, remarkSettings, stageVariables } from './stored-input.ts';
+import { type Basis, refuseBeyondStack, remarkSettings, stageVariables } from './stored-input.ts';
 import { warnOfUnreadLabels } from './traefik.ts';
 import { planVariables } from './variables.ts';
 import { deleteWithSecrets, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
@@ -177,6 +178,18 @@ async function* convertForNodes(
   return { converted, placed, ofData, old };
 }
 
+/** Decides whether the user has not chosen all that the records have. `ofDeployers`: the used variables that a deployer may have set. */
+function storedPartsOf(
+  { basis, overrides }: { basis: Basis; overrides: NonNullable<Stack['overrides']> },
+  variables: PlannedVariables,
+  { services, usedVariables }: Conversion,
+  mayGrant: boolean,
+) {
+  const ofDeployers = setByDeployers(variables).filter((name) => usedVariables.includes(name));
+  const isOfOthers = basis.type === 'commit' || ofDeployers.length > 0 || hasAddedDatabase(overrides, services);
+  return { ofDeployers, isStored: isKept(basis) || (isOfOthers && mayGrant) };
+}
+
 async function* planStack(context: StackContext, input: DeployInput, basis: Basis): AsyncGenerator<StackEvent, StackPlan> {
   const { bundle, keepImages, prune, stack, takeOver } = input;
   // Without a name, the conversion would create services that belong to no stack.
@@ -192,8 +205,8 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
   const given = { basis, clusterVariables: variables.values, overrides: overridesAfter(read, basis), wasCommit: isFromCommit(read) };
   const { converted, ofData, old, placed } = yield* convertForNodes(context, input, given, services, others);
   const backup = yield* remarkSettings(input, { read, converted, variables });
-  const ofDeployers = setByDeployers(variables).filter((name) => converted.usedVariables.includes(name));
-  const isStored = isKept(basis) || ((basis.type === 'commit' || ofDeployers.length > 0) && ofData?.mayGrant === true);
+  yield* remarkOverrides(given, converted, services);
+  const { isStored, ofDeployers } = storedPartsOf(given, variables, converted, ofData?.mayGrant === true);
   const idle = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...idle]))
     yield { type: 'warning', message };

@@ -4,7 +4,6 @@ import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
 import { listed } from '#model/core/phrases.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { deploymentSecretName } from '#model/secrets/secrets.ts';
@@ -100,17 +99,6 @@ export async function refuseBeyondStack(
       next: `${why}, and run stack deploy`,
     });
   }
-}
-
-/** Checks whether the overrides have a host name or a database that its service lacks so far. Any deployer may have written them. */
-export function hasUnappliedOverrides({ overrides = {} }: Stack, present: readonly Service[], desired: readonly Service[]): boolean {
-  return Object.entries(overrides).some(([name, { databases = [], routes = [] }]) => {
-    const service = present.find((one) => one.name === name);
-    const isApplied =
-      routes.every(({ host }) => service?.routes?.some((one) => one.host === host)) &&
-      databases.every((database) => service?.databases?.some((one) => sameJson(one, database)));
-    return !isApplied && desired.some((one) => one.name === name);
-  });
 }
 
 /** Stores the variables of the services that need a grant beside their current ones, so that the operator can read them first. */

@@ -1,11 +1,11 @@
 // Decides whether the addresses of a host name lead to the cluster. Pure.
-// Guarantees: the result does not show whether a name has a private address outside the cluster.
+// Guarantees: names no private address outside the cluster. A name that has only such addresses looks like one that does not exist.
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
 
 /** What the DNS says about a host name. */
 export interface DomainCheck {
   /**
-   * `cluster`: all of its addresses are those of ingress nodes. `elsewhere`: it has another public one, which may be a load balancer.
+   * `cluster`: all of its addresses are those of ingress nodes. `elsewhere`: it has others too, or a public one that may be a load balancer.
    * `missing`: it has neither kind. `local`: ingress nodes announce it by mDNS. `unknown`: the DNS has failed.
    */
   state: 'cluster' | 'elsewhere' | 'missing' | 'local' | 'unknown';
@@ -35,6 +35,8 @@ export function compareAddresses(host: string, found: readonly string[] | undefi
       state: 'elsewhere',
       message: `${host} resolves to ${others}, not to an ingress node. Unless that is your load balancer, point it to ${target}`,
     };
+  if (inside.length > 0 && outside.length > 0)
+    return { state: 'elsewhere', message: `${host} resolves to an ingress node, but also to another address. Remove that DNS record` };
   if (inside.length > 0) return { state: 'cluster', message: `${host} resolves to ${inside.join(', ')}` };
   return {
     state: 'missing',

@@ -18,9 +18,13 @@ const hints = {
   manifest: ['These are manifests', 'Apply takes all files, and shows their difference before it writes them.'],
 } as const;
 
+/** The files that were not deployed yet. They outlast a visit of another page. */
+let draft: ComposeFile[] | undefined;
+addEventListener('beforeunload', (event) => draft?.some(({ text }) => text !== '') && event.preventDefault());
+
 export function FromFile() {
   const [typed, setTyped] = useState(useSearchParams()[0].get('stack'));
-  const [files, setFiles] = useState<ComposeFile[]>([{ path: 'compose.yaml', text: '' }]);
+  const [files, setFiles] = useState(draft ?? [{ path: 'compose.yaml', text: '' }]);
   const [prune, setPrune] = useState(false);
   const own = useOwnStack();
   const text = files[0]?.text ?? '';
@@ -43,6 +47,10 @@ export function FromFile() {
       command={ctl('stack', 'deploy', stack, ...input.bundle.names.flatMap((name) => ['-f', name]), ...(prune ? ['--prune'] : []))}
       isDisabled={!isComplete}
       {...callbacks}
+      onDone={(deployed) => {
+        draft = undefined;
+        callbacks.onDone(deployed);
+      }}
     />
   );
   return (
@@ -56,7 +64,7 @@ export function FromFile() {
             value={stack}
             onChange={({ target }) => setTyped(target.value)}
           />
-          <Editor files={files} dryRun={dryRun} onChange={setFiles} />
+          <Editor files={files} dryRun={dryRun} onChange={(changed) => setFiles((draft = changed))} />
           {!hasManifests && <CheckField label="Delete services that are no longer in the file" checked={prune} onChange={setPrune} />}
         </div>
         <Review dryRun={dryRun} empty={hint[0]} hint={hint[1]} />
@@ -76,7 +84,10 @@ function Apply({ files }: { files: readonly ComposeFile[] }) {
       operation="applyDocuments"
       input={{ sources: files.map(({ path, text }) => ({ file: path, text })) }}
       command={ctl('apply', ...paths.flatMap((path) => ['-f', path]))}
-      onDone={() => navigate('/')}
+      onDone={() => {
+        draft = undefined;
+        navigate('/');
+      }}
     />
   );
 }

@@ -76,7 +76,7 @@ function Form({ name, stacks }: { name: string; stacks: readonly RecordOf<'stack
         />
       )}
       <div className="fields">
-        <TextField label="Branch or tag" placeholder="The default branch" {...bind('ref')} />
+        <TextField label="Branch or tag" placeholder={git?.ref ?? 'The default branch'} {...bind('ref')} />
         <TextField label="Directory" placeholder="The top" {...bind('path')} />
         <TextField label="Compose files" placeholder="compose.yaml" {...bind('files')} />
       </div>
@@ -128,7 +128,12 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
     .map((field) => ({ path: field, before: git?.[field], after: input[field] }))
     .filter(({ before, after }) => after !== undefined && JSON.stringify(before) !== JSON.stringify(after));
   const names = Object.keys(variables);
-  const notes = ['the cluster deploys the latest commit, and then each new one', ...(names.length > 0 ? [`sets ${names.join(', ')}`] : [])];
+  const notes = [
+    'the cluster deploys the latest commit, and then each new one',
+    ...(names.length > 0 ? [`sets ${names.join(', ')}`] : []),
+    ...(git?.paused ? [`this ends the pause of ${git.paused.by}: the latest commit replaces edits and rollbacks`] : []),
+    ...(prune ? ['its services that the repository lacks are deleted'] : []),
+  ];
   const hosts = routes.map(({ host, port, service }) =>
     [host, service && [service, port].filter(Boolean).join(':')].filter(Boolean).join('='),
   );

@@ -79,7 +79,7 @@ function Environment({ service }: OfService) {
     <Variables
       version={secrets.map(({ version }) => version).join()}
       title="Environment variables"
-      note={record?.deployments ? 'Later deployments keep a change' : 'Every viewer can read them'}
+      note={record?.deployments && Object.keys(env).length === 0 ? 'Later deployments keep a change' : 'Every viewer can read them'}
       owner={{ stack, service: name }}
       variables={variables.sort((a, b) => a.name.localeCompare(b.name))}
       reveal={async () =>

@@ -41,7 +41,7 @@ function describe({ commit = '', directory, machine, subject = '', template, to,
     files: machine ? `Files of ${machine}:${directory}` : 'Files',
     edit: `Edit of ${subject}`,
     variables: `Change of the variable ${subject}`,
-    overrides: `Change of the ${subject}`,
+    overrides: subject.replace(/^./, (first) => first.toUpperCase()),
     pull: 'Newer images',
     rollback: `Rollback to deployment ${to}`,
     commit: `Commit ${id}: ${subject}`,
@@ -111,7 +111,7 @@ function RollBack({ stack, record, deployment: { number: to }, later }: RowProps
       label="Roll back to this"
       title={`Roll ${stack} back to deployment ${to}`}
       operation="rollbackStack"
-      input={{ stack, to, restoreAllEnv, prune }}
+      input={{ stack, to, restoreAllEnv, prune, basedOn: later[0]?.number }}
       stack={stack}
       command={ctl('stack', 'rollback', stack, '--to', to, ...(restoreAllEnv ? ['--restore-all-env'] : []), ...(prune ? ['--prune'] : []))}
       // If the files are the same, only the variables can be meant.

@@ -93,7 +93,8 @@ function StackActions({ stack, services }: { stack: string; services: readonly S
         onDone={() => navigate('/')}
       >
         <p className="muted">
-          Its instances stop. The data in its volumes stays. If it leaves no data, its history and variables are deleted.
+          Its instances stop. The data in its volumes stays. With data, its history, variables, domains and databases stay for a later
+          deployment. Otherwise they are deleted.
         </p>
       </Action>
     </>

@@ -9,7 +9,7 @@ import type { NodeLoad } from '#plan/explain/usage/usage.ts';
 
 export interface UsageSource {
   usage: { load(): Promise<NodeLoad> };
-  history: { read(query: HistoryQuery): Promise<NodeHistory> };
+  history: { read(query: HistoryQuery, signal: AbortSignal): Promise<NodeHistory> };
   sidecarOf: (service: string) => Pick<SidecarAdmin, 'countedCalls' | 'services'>;
   policy: () => NodePolicy;
   log: Log;
@@ -22,9 +22,11 @@ export function answerUsage(source: UsageSource, response: ServerResponse): Prom
 
 /** Sends the usage, restarts and requests of a range of time; no line if the file can't be read. */
 export function answerHistory(source: UsageSource, response: ServerResponse, query: HistoryQuery): Promise<void> {
+  const gone = new AbortController();
+  response.once('close', () => gone.abort());
   return answerLines(source, response, () =>
-    source.history.read(query).then(linesOfHistory, (thrown: unknown) => {
-      source.log.warn({ err: thrown }, 'could not read the history of usage');
+    source.history.read(query, gone.signal).then(linesOfHistory, (thrown: unknown) => {
+      if (!gone.signal.aborted) source.log.warn({ err: thrown }, 'could not read the history of usage');
       return [];
     }),
   );

@@ -1,13 +1,13 @@
 // The history of this node, in one SQLite file.
 // Guarantees: a minute is one small transaction. If the file is nearly full, the fine resolutions lose their oldest steps first. A wrong
-// clock deletes only a few steps for each one that it writes, and measures no minute twice. A reader lets other work run after each step.
+// clock deletes only a few steps for each one that it writes, and measures no minute twice. A reader lets other work run after every few steps.
 import type { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
 import {
   addSeries,
-  addSums,
   countNames,
   floorTo,
+  gaugeNames,
   type HistoryQuery,
   hourMs,
   minuteMs,
@@ -17,7 +17,6 @@ import {
   sumNames,
   type Sums,
 } from '#plan/explain/usage/history.ts';
-import type { Series } from '#plan/explain/usage/requests.ts';
 import { amountsIn } from '#plan/explain/usage/usage.ts';
 import type { Log } from '#platform/ports.ts';
 import { SqliteFile } from '#platform/system/sqlite.ts';
@@ -28,11 +27,17 @@ const schema = `CREATE TABLE IF NOT EXISTS history (step INTEGER, at INTEGER, st
 const insert = `INSERT INTO history VALUES (?, ?, ?, ?, ?, ${sumNames.map(() => '?').join()}) ON CONFLICT DO UPDATE SET
   ${sumNames.map((name) => `${name} = coalesce(${name} + excluded.${name}, ${name}, excluded.${name})`).join()}`;
 const selectMinutes = "SELECT minutes FROM history WHERE step = ? AND at = ? AND stack = '' AND service = ''";
+// As real numbers: the bytes of a large disk, added over many minutes, exceed the integers of JavaScript.
+const sumOf = (name: string): string => `sum(${name} + 0.0) AS ${name}`;
+const stepsAtOnce = 24;
 
 /** The rest is room for the next minute. */
 const fullest = 0.9;
 /** Limits the work of one minute. */
 const mostEvictions = 100;
+
+/** Each query has some of these columns. */
+type Row = Required<Omit<SeriesSums, 'sums'>> & Sums & { at: number };
 
 export class HistoryFile {
   readonly #file: SqliteFile;
@@ -55,32 +60,33 @@ export class HistoryFile {
     });
   }
 
-  /** Rejects if the file can't be read. */
-  async read(query: HistoryQuery): Promise<NodeHistory> {
-    const selected = (['stack', 'service', 'route'] as const).filter((name) => query[name] !== undefined);
-    const conditions = ['step = ?', 'at = ?', ...selected.map((name) => `${name} = ?`), ...(query.service === '' ? [] : ["service != ''"])];
-    const { stepMs, selectNext, selectRows } = this.#file.read((database) => ({
-      stepMs: stepOf(database, query),
-      // The node's own row is the first of each step.
-      selectNext: database.prepare(
-        'SELECT at, minutes FROM history WHERE step = ? AND at >= ? AND at < ? ORDER BY at, stack, service LIMIT 1',
-      ),
-      selectRows: database.prepare(`SELECT * FROM history WHERE ${conditions.join(' AND ')}`),
-    }));
+  /** Rejects if the file can't be read, or the signal fires. */
+  async read(query: HistoryQuery, signal?: AbortSignal): Promise<NodeHistory> {
+    const names = (['stack', 'service', 'route'] as const).filter((name) => query[name] !== undefined);
+    const values = names.map((name) => query[name] ?? '');
+    const selected = [...names.map((name) => `${name} = ?`), query.service === '' ? 'TRUE' : "service != ''"].join(' AND ');
+    const range = 'FROM history WHERE step = ? AND at >= ? AND at < ?';
+    const selectMeasured = `SELECT at, minutes ${range} AND stack = '' AND service = ''`;
+    // The services of a stack run at the same time.
+    const selectSteps = `SELECT at, max(running_minutes) AS running_minutes, ${[...gaugeNames, ...countNames].map(sumOf).join()}
+      ${range} AND ${selected} GROUP BY at`;
+    const selectSeries = `SELECT stack, service, route, min(at) AS first_ms, max(at) AS last_ms, ${sumNames.map(sumOf).join()}
+      ${range} AND ${selected} GROUP BY stack, service, route`;
     // A sum of several stacks could not be filtered for a user who sees only one.
     const hasSums = query.stack !== undefined || query.service === '';
-    const [points, totals]: [NodeHistory['points'], Map<string, SeriesSums>] = [[], new Map()];
-    for (let fromMs = floorTo(query.sinceMs, stepMs); ; await setImmediate()) {
-      const next = this.#file.read(() => selectNext.get(stepMs, fromMs, query.untilMs));
-      if (!next) break;
-      const [atMs, minutes] = [Number(next['at']), Number(next['minutes'] ?? 0)];
-      const rows = this.#file.read(() => selectRows.all(stepMs, atMs, ...selected.map((name) => query[name] ?? ''))) as unknown as (Series &
-        Sums)[];
-      for (const row of rows) addSeries(totals, { stack: row.stack, service: row.service, route: row.route, sums: row });
-      points.push({ atMs, sums: { ...(hasSums && rows.reduce<Sums>(addSums, {})), minutes } });
-      fromMs = atMs + stepMs;
+    const stepMs = this.#file.read((database) => stepOf(database, query));
+    const [points, totals] = [new Map<number, Sums>(), new Map<string, SeriesSums>()];
+    for (let fromMs = floorTo(query.sinceMs, stepMs); fromMs < query.untilMs; fromMs += stepsAtOnce * stepMs) {
+      const untilMs = Math.min(fromMs + stepsAtOnce * stepMs, query.untilMs);
+      const select = (sql: string, given: string[]) =>
+        this.#file.read((database) => database.prepare(sql).all(stepMs, fromMs, untilMs, ...given) as unknown as Row[]);
+      for (const row of [...select(selectMeasured, []), ...(hasSums ? select(selectSteps, values) : [])])
+        points.set(row.at, { ...points.get(row.at), ...amountsIn(row, sumNames) });
+      for (const { stack, service, route, first_ms, last_ms, ...sums } of select(selectSeries, values))
+        addSeries(totals, { stack, service, route, first_ms, last_ms, sums });
+      await setImmediate(undefined, { signal });
     }
-    return { stepMs, points, series: [...totals.values()] };
+    return { stepMs, points: [...points].map(([atMs, sums]) => ({ atMs, sums })), series: [...totals.values()] };
   }
 
   close(): Promise<void> {

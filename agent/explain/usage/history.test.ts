@@ -43,7 +43,26 @@ test('each resolution has the sums of its minutes, also after a restart, and a q
     [{ minutes: 3 }],
     'without a stack, only the series have figures',
   );
-  assert.deepEqual((await read({})).series, [of('blog-web', { requests: 21 }), of('shop-web', { memory_bytes: 15 })]);
+  const span = { first_ms: startMs, last_ms: startMs + 10 * minuteMs };
+  assert.deepEqual((await read({})).series, [
+    { ...of('blog-web', { requests: 21 }), ...span },
+    { ...of('shop-web', { memory_bytes: 15 }), ...span },
+  ]);
+});
+
+test('a long range has each step once and the whole sums, even of a large disk, and its reader can stop', async (t) => {
+  const { file, read } = await fileOf(t);
+  const [web, db] = [of('shop-web', { running_minutes: 1, memory_bytes: 5 }), of('shop-db', { running_minutes: 1, memory_bytes: 2 })];
+  for (let at = 5; at < 30; at++) await file.add(startMs + at * minuteMs, [of('', { minutes: 1, disk_used_bytes: 2 ** 52 }), web, db]);
+  const { points, series } = await read({ stack: 'shop', untilMs: startMs + 29 * minuteMs });
+  assert.deepEqual([points.length, points[0]?.sums], [24, { minutes: 1, running_minutes: 1, memory_bytes: 7 }]);
+  const span = { first_ms: startMs + 5 * minuteMs, last_ms: startMs + 28 * minuteMs };
+  assert.deepEqual(series[1], { ...web, ...span, sums: { running_minutes: 24, memory_bytes: 120 } });
+  assert.equal((await read({ service: '' })).series[0]?.sums.disk_used_bytes, 25 * 2 ** 52);
+  const stop = new AbortController();
+  const reading = file.read({ sinceMs: startMs, untilMs: startMs + hourMs, stepMs: minuteMs }, stop.signal);
+  stop.abort();
+  await assert.rejects(reading, { name: 'AbortError' });
 });
 
 test('a clock that goes back measures no minute twice, and one that is a year ahead deletes only a few steps', async (t) => {
@@ -111,8 +130,8 @@ test('the agent writes once at the end of each minute, counts restarts but no ro
   await clock.advance(60_000);
   const web = (sums: Sums) => ({ stack: 'shop', service: 'web', route: '', sums });
   assert.deepEqual(written, [
-    [0, web({ memory_bytes: 5000, restarts: 2, requests: 2 })],
-    [minuteMs, web({ cpu_millicores: 500, memory_bytes: 5000, restarts: 0, requests: 2 })],
+    [0, web({ running_minutes: 1, memory_bytes: 5000, restarts: 2, requests: 2 })],
+    [minuteMs, web({ running_minutes: 1, cpu_millicores: 500, memory_bytes: 5000, restarts: 0, requests: 2 })],
     [2 * minuteMs, web({ restarts: 1 })],
   ]);
 });

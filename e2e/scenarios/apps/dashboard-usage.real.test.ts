@@ -36,7 +36,7 @@ async function recordNight(): Promise<void> {
     if (errors > 0) await api.eventLog.add([{ key: String(ago), event: { ...crash, ...explain('exited', { exit_code: 137 }), ...times } }]);
     await history.add(atMs, [
       { stack: '', service: '', route: '', sums: { ...usage, minutes: 1 } },
-      { ...web, sums: { ...usage, restarts: errors && 1 } },
+      { ...web, sums: { ...usage, running_minutes: 1, restarts: errors && 1 } },
       { ...web, route: 'shop.example/', sums: { requests: 100, errors, latency_4: 90, latency_8: ago % 20 } },
     ]);
   }

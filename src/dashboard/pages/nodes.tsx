@@ -1,9 +1,10 @@
 // The nodes, and one node with its conditions, usage and instances.
+import { lazy, Suspense } from 'react';
 import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Facts, Failure, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
+import { Empty, Facts, Failure, Loaded, Loading, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
 import { ctl, Paragraph, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
@@ -13,7 +14,8 @@ import { Peers } from './peers.tsx';
 import { RebalanceProgress, StartRebalance } from './rebalance.tsx';
 import { RebootNode, SystemState } from './reboot.tsx';
 import { InstanceStatus, NodeStatus } from './subjects.tsx';
-import { UsageHistory } from './usage/index.tsx';
+
+const UsageHistory = lazy(() => import('./usage/history.tsx'));
 
 type NodeRecord = RecordOf<'node'>;
 type Usage = ResultOf<'listUsage'>[number];
@@ -159,7 +161,9 @@ function NodeDetails({ node }: { node: NodeRecord }) {
       </Section>
       <Instances node={id} />
       <History subject={`node/${id}`}>
-        <UsageHistory kind="node" name={id} />
+        <Suspense fallback={<Loading />}>
+          <UsageHistory kind="node" name={id} />
+        </Suspense>
       </History>
     </>
   );

@@ -1,5 +1,5 @@
 // Reads the usage, as the agents of all nodes report it.
-// Guarantees: a node that does not answer is named, and delays the others by a few seconds at most.
+// Guarantees: a node that does not answer is named, and delays the others by seconds at most.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseTime } from '#ops/access/audit.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -33,6 +33,8 @@ import { keyIdsOf } from '#plan/core/entries.ts';
 const everyMs = 2000;
 /** Time limit of an answer. An agent needs two seconds if it has no recent measurement. */
 const answerMs = 6000;
+/** A busy node needs seconds to add up 30 days. One that is down fails earlier, as it sends no head of a response. */
+const historyAnswerMs = 20_000;
 /** In a watch, an answer that comes later is in the next event. */
 const frameMs = 3000;
 
@@ -100,7 +102,12 @@ export async function usageHistory(context: AgentsContext, input: UsageHistoryQu
   const query = { ...range, ...(subject === 'nodes' ? { service: '' } : await seriesOf(context, input)) };
   // All of them: instances may have left a node, and the nodes of callers count the requests.
   const nodes = (await nodeIdsOf(context)).filter((id) => node === undefined || id === node);
-  const { answers, unanswered } = await askNodes(context, nodes, (agents, id, signal) => agents.history(id, query, signal));
+  const { answers, unanswered } = await askNodes(
+    context,
+    nodes,
+    (agents, id, signal) => agents.history(id, query, signal),
+    historyAnswerMs,
+  );
   return { ...mergeHistories(subject, query, answers), unanswered };
 }
 
@@ -125,9 +132,10 @@ export async function askNodes<T>(
   context: AgentsContext,
   nodes: readonly string[],
   ask: (agents: Agents, nodeId: string, signal: AbortSignal) => Promise<T>,
+  limitMs = answerMs,
 ): Promise<{ answers: Map<string, T>; unanswered: Unanswered[] }> {
   const { answers, errors } = await withAgents(context, (agents) =>
-    askEachNode(context, nodes, { limitMs: answerMs }, (id, signal) => ask(agents, id, signal)),
+    askEachNode(context, nodes, { limitMs }, (id, signal) => ask(agents, id, signal)),
   );
   return { answers, unanswered: [...errors].map(([id, error]) => ({ node_id: id, message: failureOf(id, error) })) };
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { copyFile, mkdtemp, open, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -47,6 +48,18 @@ test('a full file refuses a write as a whole, keeps its size, and takes writes a
   await file.write((database) => database.exec('DELETE FROM notes'));
   assert.ok(file.fullness() < 0.1);
   await add(file, 400_000);
+});
+
+test('another program cannot open the file, even after a checkpoint, until it is closed', async (t) => {
+  const { path, fileAt } = await setUp(t);
+  const file = fileAt(path);
+  const script = "new (require('node:sqlite').DatabaseSync)(process.argv[1]).exec('SELECT count(*) FROM notes')";
+  const readOutside = () => spawnSync(process.execPath, ['-e', script, path], { encoding: 'utf8' });
+  await add(file, 2 ** 21);
+  assert.equal((await stat(`${path}-wal`)).size, 0);
+  assert.match(readOutside().stderr, /database is locked/);
+  await file.close();
+  assert.equal(readOutside().status, 0);
 });
 
 test('a file that is no database, or has a damaged page, is replaced and kept', async (t) => {

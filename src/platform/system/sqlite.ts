@@ -1,10 +1,12 @@
 // A SQLite file for what a program remembers but can work without, such as its history.
 // Guarantees: the file never exceeds its size, and only the owner can read it. A damaged file is replaced by an empty one, and kept as
-// `.damaged`. A power cut loses at most the latest writes. The event loop never waits for a sync of the disk.
-import { closeSync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
+// `.damaged`. A power cut loses at most the latest writes. The event loop never waits for a sync of the disk. While the file is open,
+// no other program can use it.
+import { closeSync, fdatasync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { promisify } from 'node:util';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { Log } from '#platform/ports.ts';
 
@@ -26,7 +28,8 @@ const damageCodes: ReadonlySet<number> = new Set([11, 26]);
 export class SqliteFile {
   readonly #options: SqliteOptions;
   readonly #turns = new KeyedMutex();
-  #database: DatabaseSync | undefined;
+  /** `descriptor`: for syncs. It outlives the database, as closing any descriptor of a file releases the process's locks on it. */
+  #opened: { database: DatabaseSync; descriptor: number } | undefined;
 
   constructor(options: SqliteOptions) {
     this.#options = options;
@@ -83,36 +86,41 @@ export class SqliteFile {
   /** Does in the background what `synchronous = FULL` would do: the log is on the disk before the file changes, and the reverse. */
   async #sync(allowedBytes = mostLogBytes): Promise<void> {
     const { path } = this.#options;
-    if (!this.#database) return;
+    if (!this.#opened) return;
+    const { database, descriptor } = this.#opened;
     await using log = await open(`${path}-wal`);
     await log.datasync();
     if ((await log.stat()).size <= allowedBytes) return;
-    this.#database.exec('PRAGMA wal_checkpoint(PASSIVE)');
-    await using file = await open(path);
-    await file.datasync();
-    this.#database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+    database.exec('PRAGMA wal_checkpoint(PASSIVE)');
+    await promisify(fdatasync)(descriptor);
+    database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
     await log.datasync();
   }
 
   #open(): DatabaseSync {
-    if (this.#database) return this.#database;
+    if (this.#opened) return this.#opened.database;
     const { mostBytes, path, schema } = this.#options;
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-    closeSync(openSync(path, 'a', 0o600));
-    const database = new DatabaseSync(path);
+    const descriptor = openSync(path, 'a', 0o600);
+    let database: DatabaseSync | undefined;
     try {
+      database = new DatabaseSync(path);
       // The exclusive mode needs no memory-mapped file, which would end the program if the disk is full.
       database.exec(`PRAGMA locking_mode = EXCLUSIVE; PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 0;
         PRAGMA cache_size = -512; PRAGMA temp_store = MEMORY; PRAGMA max_page_count = ${Math.floor(mostBytes / pageBytes)}; ${schema}`);
     } catch (thrown) {
-      database.close();
+      database?.close();
+      closeSync(descriptor);
       throw thrown;
     }
-    return (this.#database = database);
+    this.#opened = { database, descriptor };
+    return database;
   }
 
   #close(): void {
-    this.#database?.close();
-    this.#database = undefined;
+    if (!this.#opened) return;
+    this.#opened.database.close();
+    closeSync(this.#opened.descriptor);
+    this.#opened = undefined;
   }
 }

@@ -4,7 +4,6 @@ import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { History } from '#dashboard/pages/events.tsx';
 import { serviceOf, ServiceStatus, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
-import { UsageHistory } from '#dashboard/pages/usage/index.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
 import { Revisions } from './revisions.tsx';
@@ -12,6 +11,7 @@ import { type OfService, recordsOf, rollsOut } from './service.ts';
 import { Summary } from './summary.tsx';
 import { Why } from './why.tsx';
 
+const UsageHistory = lazy(() => import('#dashboard/pages/usage/history.tsx'));
 const Logs = lazy(async () => ({ default: (await import('#dashboard/pages/logs/index.tsx')).ServiceLogs }));
 const Terminal = lazy(async () => ({ default: (await import('./terminal.tsx')).Terminal }));
 

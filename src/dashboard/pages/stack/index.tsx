@@ -4,13 +4,13 @@ import { Link, useLocation, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { History } from '#dashboard/pages/events.tsx';
 import { byUrgency, Problems, serviceKinds, ServiceStatus, type ServiceSummary, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
-import { UsageHistory } from '#dashboard/pages/usage/index.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { count, ctl } from '#dashboard/ui/text.tsx';
 import type { OfStack } from './stack.ts';
 import { Summary } from './summary.tsx';
 
+const UsageHistory = lazy(() => import('#dashboard/pages/usage/history.tsx'));
 const Logs = lazy(async () => ({ default: (await import('#dashboard/pages/logs/index.tsx')).StackLogs }));
 
 const tabs: readonly { path: string; label: string; content: ComponentType<OfStack> }[] = [

@@ -12,8 +12,10 @@ type Figure = Exclude<keyof History['points'][number], 'at'>;
 
 export interface ChartKind {
   label: string;
-  /** With their names, if there are two. The second line is dashed. */
-  lines: readonly (readonly [of: Figure, name?: string])[];
+  /** The second line is dashed. */
+  lines: readonly Figure[];
+  /** Of the lines, if there are two. */
+  names?: readonly string[];
   format: (amount: number) => string;
   /** The least height of the axis, so that noise stays flat. From 1024 on, it is in bytes. */
   least: number;
@@ -84,7 +86,7 @@ interface ChartProps {
 }
 
 export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelect }: ChartProps) {
-  const { format, isCount, label, lines } = kind;
+  const { format, isCount, label, lines, names } = kind;
   const element = useRef<HTMLDivElement>(null);
   const [area, setArea] = useState<HTMLElement>();
   const [pointed, setPointed] = useState<number>();
@@ -99,7 +101,7 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
     const parent = element.current;
     if (!parent) return undefined;
     const hooks = { setCursor: [({ cursor }: Plot) => setPointed(cursor.idx ?? undefined)], setSelect: [select] };
-    const data: Plot.AlignedData = [times, ...lines.map(([of]) => points.map((one) => one[of] ?? null))];
+    const data: Plot.AlignedData = [times, ...lines.map((of) => points.map((one) => one[of] ?? null))];
     const plot = new Plot({ ...optionsFor(parent, kind, [firstMs, lastMs]), hooks }, data, parent);
     const observer = new ResizeObserver(() => plot.setSize({ width: parent.clientWidth, height }));
     observer.observe(parent);
@@ -109,9 +111,9 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
       plot.destroy();
     };
   }, [points, kind, isDark]);
-  const known = points.flatMap((one) => lines.flatMap(([of]) => one[of] ?? []));
+  const known = points.flatMap((one) => lines.flatMap((of) => one[of] ?? []));
   const summary = isCount ? `Total ${format(known.reduce((sum, one) => sum + one, 0))}` : `Peak ${format(Math.max(...known))}`;
-  const shown = pointed === undefined ? points.findLast((one) => lines.some(([of]) => one[of] !== undefined)) : points[pointed];
+  const shown = pointed === undefined ? points.findLast((one) => lines.some((of) => one[of] !== undefined)) : points[pointed];
   return (
     <figure className="card padded column">
       <figcaption className="field">
@@ -119,9 +121,9 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
           {label} {shown && `at ${timeOf(Date.parse(shown.at))}`}
         </small>
         <p className="row">
-          {lines.map(([of, name], at) => (
+          {lines.map((of, at) => (
             <span key={of} className={at > 0 ? 'muted' : undefined}>
-              <strong className="figure">{shown?.[of] === undefined ? unknown : format(shown[of])}</strong> <small>{name}</small>
+              <strong className="figure">{shown?.[of] === undefined ? unknown : format(shown[of])}</strong> <small>{names?.[at]}</small>
             </span>
           ))}
           <span className="grow" />

@@ -9,15 +9,16 @@ import { TimeRangePicker, useTimeRange } from '#dashboard/ui/time-range.tsx';
 import { units, unknown } from '#dashboard/ui/usage.tsx';
 import { Chart, type ChartKind, type Mark, timeOf } from './chart.tsx';
 
-type History = ResultOf<'usageHistory'>;
-type Row = History['rows'][number];
+type Row = ResultOf<'usageHistory'>['rows'][number];
 
-export interface UsageProps {
+interface UsageProps {
   kind: 'service' | 'stack' | 'node';
   name: string;
 }
 
 const fallback = '24h';
+/** Of events. Each mark is an element in each chart. */
+const limit = 1000;
 const { cpu_millicores: cores, memory_bytes: bytes } = units;
 const number = (amount: number): string => amount.toLocaleString('en');
 const milliseconds = (ms: number): string => (ms < 1000 ? `${number(ms)} ms` : `${number(ms / 1000)} s`);
@@ -25,37 +26,15 @@ const transfer = { format: (amount: number): string => `${bytes(amount)}/s`, lea
 const counted = { format: number, least: 4, isCount: true };
 
 const charts: readonly ChartKind[] = [
-  { label: 'CPU', lines: [['cpu_millicores']], format: cores, least: 10 },
-  { label: 'Memory', lines: [['memory_bytes']], format: bytes, least: 2 ** 20 },
-  { label: 'Requests', lines: [['requests_per_s']], format: (amount) => `${number(amount)}/s`, least: 0.4 },
-  { label: 'Errors', lines: [['errors']], ...counted },
-  {
-    label: 'Latency',
-    lines: [
-      ['latency_p95_ms', 'p95'],
-      ['latency_p50_ms', 'median'],
-    ],
-    format: milliseconds,
-    least: 10,
-  },
-  { label: 'Restarts', lines: [['restarts']], ...counted },
-  {
-    label: 'Network',
-    lines: [
-      ['network_received_bytes_per_s', 'in'],
-      ['network_sent_bytes_per_s', 'out'],
-    ],
-    ...transfer,
-  },
-  {
-    label: 'Disk',
-    lines: [
-      ['disk_written_bytes_per_s', 'written'],
-      ['disk_read_bytes_per_s', 'read'],
-    ],
-    ...transfer,
-  },
-  { label: 'Disk space in use', lines: [['disk_used_bytes']], format: bytes, least: 2 ** 20 },
+  { label: 'CPU', lines: ['cpu_millicores'], format: cores, least: 10 },
+  { label: 'Memory', lines: ['memory_bytes'], format: bytes, least: 2 ** 20 },
+  { label: 'Requests', lines: ['requests_per_s'], format: (amount) => `${number(amount)}/s`, least: 0.4 },
+  { label: 'Errors', lines: ['errors'], ...counted },
+  { label: 'Latency', lines: ['latency_p95_ms', 'latency_p50_ms'], names: ['p95', 'median'], format: milliseconds, least: 10 },
+  { label: 'Restarts', lines: ['restarts'], ...counted },
+  { label: 'Network', lines: ['network_received_bytes_per_s', 'network_sent_bytes_per_s'], names: ['in', 'out'], ...transfer },
+  { label: 'Disk', lines: ['disk_written_bytes_per_s', 'disk_read_bytes_per_s'], names: ['written', 'read'], ...transfer },
+  { label: 'Disk space in use', lines: ['disk_used_bytes'], format: bytes, least: 2 ** 20 },
 ];
 
 const markKinds = [
@@ -66,12 +45,12 @@ const markKinds = [
 
 const subjects = { service: 'routes', stack: 'services', node: 'nodes' } as const;
 
-export function UsageHistory({ kind, name }: UsageProps) {
+export default function UsageHistory({ kind, name }: UsageProps) {
   const [range, setRange] = useTimeRange(fallback);
   const [search] = useSearchParams();
   const route = search.get('route') ?? undefined;
   const history = useOperation('usageHistory', { subject: subjects[kind], [kind]: name, route, ...range }, { watch: [] });
-  const events = useOperation('listEvents', { subject: `${kind}/${name}`, notable: true, ...range }, { watch: ['event', 'stack'] });
+  const events = useOperation('listEvents', { subject: `${kind}/${name}`, notable: true, limit, ...range }, { watch: ['event', 'stack'] });
   const marks = (events.data ?? []).flatMap(({ first_at: at, id, mark, message }): Mark[] =>
     markKinds.flatMap((one) =>
       one.mark === mark ? { atMs: Date.parse(at), tone: one.tone, text: `${timeOf(Date.parse(at))} ${id}: ${message}` } : [],
@@ -96,6 +75,12 @@ export function UsageHistory({ kind, name }: UsageProps) {
         }
       >
         {events.error && history.isSuccess && <Failure error={events.error} />}
+        {events.data?.length === limit && (
+          <p className="muted">Only the newest events are marked. For older ones, choose an earlier end.</p>
+        )}
+        {events.data?.some(({ mark }) => mark === 'gap') && (
+          <p className="muted">Marks may be missing: the events of this time have a gap.</p>
+        )}
         <Loaded query={history}>{(found) => <Charts history={found} marks={marks} onSelect={zoom} isNode={kind === 'node'} />}</Loaded>
       </Section>
       {kind !== 'node' && history.isSuccess && history.data.rows.length > 0 && <Totals kind={kind} rows={history.data.rows} kept={kept} />}
@@ -105,7 +90,7 @@ export function UsageHistory({ kind, name }: UsageProps) {
 
 function Charts({ isNode, ...props }: Omit<Parameters<typeof Chart>[0], 'kind'> & { isNode: boolean }) {
   const { points, step_s: stepS, unanswered } = props.history;
-  const known = charts.filter(({ lines }) => points.some((point) => lines.some(([of]) => point[of] !== undefined)));
+  const known = charts.filter(({ lines }) => points.some((point) => lines.some((of) => point[of] !== undefined)));
   return (
     <>
       {unanswered[0] && (
@@ -114,7 +99,9 @@ function Charts({ isNode, ...props }: Omit<Parameters<typeof Chart>[0], 'kind'> 
         </Notice>
       )}
       {known.length === 0 ? (
-        unanswered.length === 0 && <Empty title="No measurements in this time">Each node records once a minute, and keeps 30 days.</Empty>
+        unanswered.length === 0 && (
+          <Empty title="No measurements in this time">Each node records once a minute, and keeps up to 30 days.</Empty>
+        )
       ) : (
         <>
           <p className="row muted">

@@ -19,7 +19,7 @@ const web = { stack: 'shop', service: 'web', route: '' };
 /** A node with these sums in consecutive steps. */
 function nodeWith(stepMs: number, ...steps: (Sums | undefined)[]): NodeHistory {
   const points = steps.flatMap((sums, at) => (sums ? [{ atMs: at * stepMs, sums }] : []));
-  return { stepMs, points, series: points.map(({ sums }) => ({ ...web, sums })) };
+  return { stepMs, points, series: points.map(({ atMs, sums }) => ({ ...web, sums, first_ms: atMs, last_ms: atMs })) };
 }
 
 function merge(untilMs: number, ...nodes: NodeHistory[]) {
@@ -51,6 +51,29 @@ test('replicas are added, a service that moves counts once, and an hour that has
   assert.equal(memoryOf({ minutes: 60, memory_bytes: 600 }, { minutes: 60, memory_bytes: 600 }), 20);
   assert.equal(memoryOf({ minutes: 20, memory_bytes: 200 }, { minutes: 60, memory_bytes: 400 }), 10);
   assert.equal(memoryOf({ minutes: 2, memory_bytes: 20 }), 10);
+});
+
+test('while the node that counts the requests is down, they are unknown, even if another node measures', () => {
+  const [idle, busy] = [{ minutes: 1 }, { minutes: 1, requests: 6 }];
+  const { points } = merge(3 * minuteMs, nodeWith(minuteMs, busy, undefined, idle), nodeWith(minuteMs, idle, idle, undefined));
+  assert.deepEqual(
+    points.map((one) => one.requests),
+    [6, undefined, 0],
+  );
+});
+
+test('an average is of the time in which the service ran, on one node, on two at once, or on one after the other', () => {
+  const idle = { minutes: 60 };
+  const ran = (minutes: number): Sums => ({ minutes: 60, running_minutes: minutes, memory_bytes: 10 * minutes });
+  const memoryOf = (...nodes: Sums[][]) => {
+    const histories = nodes.map((steps) => nodeWith(hourMs, ...steps));
+    const answers = histories.map((one) => ({ ...one, series: one.series.filter(({ sums }) => sums.running_minutes) }));
+    const { points, rows } = merge(3 * hourMs, ...answers);
+    return [rows[0]?.memory_bytes, points[1]?.memory_bytes];
+  };
+  assert.deepEqual(memoryOf([idle, ran(10), idle]), [10, 10]);
+  assert.deepEqual(memoryOf([idle, ran(60), idle], [idle, ran(60), idle]), [20, 20]);
+  assert.deepEqual(memoryOf([ran(60), ran(20), idle], [idle, ran(40), ran(60)]), [10, 10]);
 });
 
 test('percentiles come from the requests of all nodes, not from their percentiles', () => {

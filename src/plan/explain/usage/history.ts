@@ -16,14 +16,17 @@ export const resolutions = [
   { stepMs: hourMs, keptMs: historyMs },
 ] as const;
 
-/** Their sum has one measurement for each of the node's `minutes`. */
-const gaugeNames = [...loadNames, 'disk_used_bytes'] as const;
+/** Their sum has one measurement for each of a node's `minutes`, or of the `running_minutes` of a service on that node. */
+export const gaugeNames = [...loadNames, 'disk_used_bytes'] as const;
 export const countNames = ['restarts', ...requestNames] as const;
-export const sumNames = ['minutes', ...gaugeNames, ...countNames] as const;
+export const sumNames = ['minutes', 'running_minutes', ...gaugeNames, ...countNames] as const;
 export type Sums = Partial<Record<(typeof sumNames)[number], number>>;
 
 export interface SeriesSums extends Series {
   sums: Sums;
+  /** In an answer: the starts of the first and the last step with this series. */
+  first_ms?: number;
+  last_ms?: number;
 }
 
 /** Asks a node for the steps that begin in a range. The parts of a series select; without any, all services do. */
@@ -54,16 +57,18 @@ export function stepFor(rangeMs: number): number {
 }
 
 /** Adds values to `total`, and returns it. A value that both lack stays absent. */
-export function addSums(total: Sums, more: Sums): Sums {
+function addSums(total: Sums, more: Sums): Sums {
   for (const name of sumNames) if (typeof more[name] === 'number') total[name] = (total[name] ?? 0) + more[name];
   return total;
 }
 
-/** Adds sums to those of the same series in `totals`. */
-export function addSeries(totals: Map<string, SeriesSums>, { stack, service, route, sums }: SeriesSums): void {
-  const key = `${stack} ${service} ${route}`;
-  if (!totals.has(key) && totals.size < mostSeries) totals.set(key, { stack, service, route, sums: {} });
-  addSums(totals.get(key)?.sums ?? {}, sums);
+/** Adds sums to those of the same series in `totals`, which are not from a later time. */
+export function addSeries(totals: Map<string, SeriesSums>, more: SeriesSums): void {
+  const key = `${more.stack} ${more.service} ${more.route}`;
+  const total = totals.get(key);
+  if (!total && totals.size >= mostSeries) return;
+  const first = amountsIn(total, ['first_ms']);
+  totals.set(key, { ...more, ...first, sums: addSums(total?.sums ?? {}, more.sums) });
 }
 
 /** Limits the size of a row. */
@@ -89,7 +94,9 @@ export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Mi
   if (load) add('', { ...load, minutes: 1 });
   for (const disk of load?.disks ?? []) add('', { disk_used_bytes: disk.used_bytes });
   // A service that has left since the measurement has no known stack.
-  for (const one of load?.instances ?? []) if (stacks.has(one.service)) add(one.service, { ...one, restarts: 0 });
+  const instances = load?.instances.filter((one) => stacks.has(one.service)) ?? [];
+  for (const one of instances) add(one.service, amountsIn(one, loadNames));
+  for (const service of new Set(instances.map((one) => one.service))) add(service, { running_minutes: 1, restarts: 0 });
   for (const one of restarted) addSeries(totals, { ...one, sums: { restarts: 1 } });
   for (const one of requests) {
     const route = routes.get(one.route);
@@ -104,10 +111,12 @@ function sumsIn(value: unknown, names: readonly (keyof Sums)[], most: number): S
   return Object.fromEntries(Object.entries(amountsIn(value, names)).filter(([, amount]) => amount !== undefined && amount <= most));
 }
 
-function seriesIn({ stack, service, route }: Fields, sums: Sums): SeriesSums | undefined {
+function seriesIn(fields: Fields, sums: Sums): SeriesSums | undefined {
+  const { stack, service, route } = fields;
   const isName = (value: unknown): value is string => typeof value === 'string' && /^[a-z0-9-]{0,63}$/.test(value);
   const isRoute = typeof route === 'string' && route.length <= longestRoute && /^[\x21-\x7e]*$/.test(route);
-  return isName(stack) && isName(service) && isRoute ? { stack, service, route, sums } : undefined;
+  if (!isName(stack) || !isName(service) || !isRoute) return undefined;
+  return { stack, service, route, sums, ...amountsIn(fields, ['first_ms', 'last_ms']) };
 }
 
 /** Parses the requests of a minute from a sidecar, which may have sent anything. */
@@ -148,6 +157,7 @@ export interface Figures extends Load {
   latency_p99_ms?: number;
 }
 
+/** `minutes`: the time in which any node has measured. It limits `running_minutes`, in which replicas on several nodes count twice. */
 function figuresOf(sums: Sums, minutes: number): Figures {
   const { errors = 0, requests, restarts } = sums;
   const figures: Figures = restarts === undefined ? {} : { restarts };
@@ -157,7 +167,8 @@ function figuresOf(sums: Sums, minutes: number): Figures {
     if (latency !== undefined) figures[`latency_p${percent}_ms`] = latency;
   }
   if (minutes < 1) return figures;
-  for (const name of gaugeNames) if (sums[name] !== undefined) figures[name] = Math.round(sums[name] / minutes);
+  const runningMinutes = Math.max(1, Math.min(sums.running_minutes ?? minutes, minutes));
+  for (const name of gaugeNames) if (sums[name] !== undefined) figures[name] = Math.round(sums[name] / runningMinutes);
   return requests === undefined ? figures : { ...figures, requests_per_s: Number((requests / minutes / 60).toPrecision(3)) };
 }
 
@@ -182,31 +193,34 @@ export interface MergedHistory {
 export function mergeHistories(subject: HistorySubject, query: HistoryQuery, answers: ReadonlyMap<string, NodeHistory>): MergedHistory {
   const histories = [...answers.values()];
   const stepMs = Math.max(query.stepMs, ...histories.map((one) => one.stepMs));
-  const steps = new Map<number, { minutes: number; sums: Sums }>();
-  for (let atMs = floorTo(query.sinceMs, stepMs); atMs < query.untilMs; atMs += stepMs) steps.set(atMs, { minutes: 0, sums: {} });
-  for (const { points } of histories)
-    for (const [atMs, some] of Map.groupBy(points, (one) => floorTo(one.atMs, stepMs))) {
-      const [step, sums] = [steps.get(atMs), totalOf(some)];
-      if (!step) continue;
-      // Not their sum: a service that moves between two nodes has run for the whole step, once.
-      step.minutes = Math.min(Math.max(step.minutes, sums.minutes ?? 0), stepMs / minuteMs);
-      addSums(step.sums, sums);
-    }
-  const all = [...steps.values()];
-  const hasRequests = all.some(({ sums }) => sums.requests !== undefined);
-  const points = [...steps].map(([atMs, { minutes, sums }]) => ({
-    at: timestamp(atMs),
-    ...figuresOf(hasRequests && minutes > 0 ? { requests: 0, ...sums } : sums, minutes),
-  }));
-  const minutes = all.reduce((sum, one) => sum + one.minutes, 0);
+  const nodes = histories.map(({ points }) => Map.groupBy(points, (one) => floorTo(one.atMs, stepMs)));
+  const callers = histories.map(({ points }) => points.some(({ sums }) => sums.requests !== undefined));
+  const steps: Step[] = [];
+  for (let atMs = floorTo(query.sinceMs, stepMs); atMs < query.untilMs; atMs += stepMs) {
+    const ofNodes = nodes.map((node) => totalOf(node.get(atMs) ?? []));
+    // Not their sum: the nodes measure at the same time.
+    const minutes = Math.min(Math.max(0, ...ofNodes.map((one) => one.minutes ?? 0)), stepMs / minuteMs);
+    // A node that counts requests and has not measured may have missed some.
+    const isCounted = callers.includes(true) && ofNodes.every((one, at) => !callers[at] || one.minutes);
+    steps.push({ atMs, endMs: atMs + stepMs, minutes, sums: ofNodes.reduce(addSums, isCounted ? { requests: 0 } : {}) });
+  }
+  const points = steps.map(({ atMs, minutes, sums }) => ({ at: timestamp(atMs), ...figuresOf(sums, minutes) }));
   const busiest = (a: Figures, b: Figures): number =>
     (b.cpu_millicores ?? -1) - (a.cpu_millicores ?? -1) || (b.requests ?? 0) - (a.requests ?? 0);
-  return { step_s: stepMs / 1000, points, rows: rowsOf(subject, answers, minutes).sort(busiest) };
+  return { step_s: stepMs / 1000, points, rows: rowsOf(subject, answers, steps).sort(busiest) };
+}
+
+/** One step of all nodes. */
+interface Step {
+  atMs: number;
+  endMs: number;
+  minutes: number;
+  sums: Sums;
 }
 
 const totalOf = (some: readonly { sums: Sums }[]): Sums => some.reduce<Sums>((total, { sums }) => addSums(total, sums), {});
 
-function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistory>, minutes: number): PastRow[] {
+function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistory>, steps: readonly Step[]): PastRow[] {
   if (subject === 'nodes')
     return [...answers].map(([id, { series }]) => ({ node_id: id, ...figuresOf(totalOf(series), totalOf(series).minutes ?? 0) }));
   const isOfRoutes = subject === 'routes';
@@ -214,6 +228,9 @@ function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistor
   const groups = Map.groupBy(series, ({ route, service, stack }) => `${stack} ${service} ${isOfRoutes ? route : ''}`);
   return [...groups.values()].map((some) => {
     const [{ route, service, stack }] = some as [SeriesSums];
+    const firstMs = some.reduce((ms, one) => Math.min(ms, one.first_ms ?? 0), Infinity);
+    const lastMs = some.reduce((ms, one) => Math.max(ms, one.last_ms ?? Infinity), 0);
+    const minutes = steps.reduce((sum, one) => (one.endMs > firstMs && one.atMs <= lastMs ? sum + one.minutes : sum), 0);
     return { ...(stack && { stack }), service, ...(isOfRoutes && { route }), ...figuresOf(totalOf(some), minutes) };
   });
 }

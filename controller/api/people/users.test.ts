@@ -264,7 +264,7 @@ describe('users', () => {
       const open = await invite(api, pipeline, { name: `${name}-b`, roles: viewer });
       const body = (await api.call(operation, { name, ...input }, root)).body as RemainingAccess & { remaining?: RemainingAccess };
       const { ended_invitations: ended, tokens, users } = body.remaining ?? body;
-      assert.deepEqual([users, ended, tokens.map(({ roles }) => roles[0]?.role).sort()], [[`${name}-a`], [`${name}-b`], staying]);
+      assert.deepEqual([users, ended, tokens.map(({ roles }) => String(roles[0]?.role)).sort()], [[`${name}-a`], [`${name}-b`], staying]);
       assert.equal((await post(api, accountPaths.password, { password }, from('192.0.2.7', open.headers))).status, 401);
     }
   });

@@ -82,7 +82,7 @@ export async function logForwardingStatus(context: OpContext): Promise<LogForwar
   const ofAgent = (id: string): string[] => {
     if (!agents.has(id)) return ['its agent does not run, or does not reach the store'];
     const own = agents.get(id);
-    const isOlder = own !== undefined && controllers.some(({ version = own }) => compareVersions(own, version) < 0);
+    const isOlder = own !== undefined && controllers.some(({ version }) => compareVersions(own, version) < 0);
     return isOlder ? ['its agent is older than a controller, and may send nothing until it is upgraded'] : [];
   };
   const problems = nodes.flatMap((node) => {

@@ -1,7 +1,7 @@
 // One line of output, with its colours.
 // Guarantees: it stays text, and an app can neither hide a part of it nor make it unreadable: it chooses only hue and weight.
 import Anser from 'anser';
-import { type CSSProperties, memo } from 'react';
+import { memo } from 'react';
 import { printable } from '#dashboard/ui/text.tsx';
 import type { Line } from './lines.ts';
 
@@ -24,7 +24,7 @@ function Coloured({ text, search }: { text: string; search: string }) {
     const colour = bg || fg;
     const style = { '--ansi': colour ? `rgb(${colour})` : undefined, fontWeight: decorations.includes('bold') ? 700 : undefined };
     return (
-      <span key={at} className={colour ? 'ansi' : undefined} style={style as CSSProperties}>
+      <span key={at} className={colour ? 'ansi' : undefined} style={style}>
         <Marked text={content} search={search} />
       </span>
     );

@@ -82,7 +82,8 @@ function ChannelActions({ host, name }: Channel) {
 }
 
 function AddChannel({ channels }: { channels: readonly Channel[] }) {
-  const { bind, reset, values } = useFields({ name: '', format: 'slack' as Channel['format'], url: '', from: '', to: '', minutes: '1' });
+  const blank = { name: '', format: 'slack' as Channel['format'], url: '', from: '', to: '', minutes: '1' };
+  const { bind, reset, values } = useFields(blank);
   const { format, minutes, name } = values;
   const [url, delayS] = [values.url.trim(), Math.round(Number(minutes) * 60)];
   const { from, to } = format === 'email' ? { from: values.from, to: values.to.split(/[ ,]+/).filter(Boolean) } : {};

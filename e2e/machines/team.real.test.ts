@@ -238,7 +238,7 @@ test('a wrong value takes the app down; its page says why, and a rollback repair
     .first()
     .waitFor();
 
-  await follow(admin, 'notes', 'Deployments');
+  await why.getByRole('link', { name: 'Roll back the stack' }).click();
   const deployment = (number: number) => admin.getByRole('listitem', { name: `Deployment ${number}` });
   assert.match(await deployment(5).innerText(), /by admin\b.*notes-web:THEME/s);
   await act(admin, 'Roll back to this');

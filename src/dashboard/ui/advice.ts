@@ -97,7 +97,12 @@ export function findAdvice(text: string): { command: string; names: string[]; la
     if (command === undefined || names.some((name) => name.includes('..'))) continue;
     const [, label, target] = row;
     const fill = (template: string): string => template.replaceAll(/\$(\d)/g, (_, at: string) => names[Number(at) - 1] ?? '');
-    const found = { command, names, label: fill(label), href: `${here}?${new URLSearchParams({ command })}` };
+    const found = {
+      command,
+      names,
+      label: fill(label).replace(/\b[A-Z]{4,}\b/g, (word) => (names.includes(word) ? `a ${word.toLowerCase()}` : word)),
+      href: `${here}?${new URLSearchParams({ command })}`,
+    };
     if (typeof target !== 'string') return { ...found, remedy: target(...(names as [string, string, string])) };
     if (target === here) return found;
     // The overview lists the services and stacks.

@@ -269,6 +269,16 @@ describe('users', () => {
     }
   });
 
+  test("revoking a pipeline's token ends its open invitations, and no others", async () => {
+    const pipeline = await tokenOf('createApiToken', { role: 'admin', name: 'leaked' }, root);
+    const roles = [{ role: 'admin' as const }];
+    const [planted, own] = [await invite(api, pipeline, { name: 'planted', roles }), await invite(api, root, { name: 'hired', roles })];
+    const tokens = (await api.call('listApiTokens', {}, root)).body as { id: string; user: string }[];
+    assert.equal(await statusOf('revokeApiToken', { id: tokens.find(({ user }) => user === 'pipeline/leaked')?.id }, root), 200);
+    assert.equal((await post(api, accountPaths.password, { password }, from('192.0.2.8', planted.headers))).status, 401);
+    await accept(own);
+  });
+
   test('a weak personal token neither ends nor displaces nor prevents the logins of its user', async (t) => {
     const session = await addUser('ann', { role: 'admin' });
     const strong = await tokenOf('createPersonalToken', { name: 'strong' }, session);

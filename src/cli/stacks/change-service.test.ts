@@ -64,7 +64,7 @@ test('a domain beside a protected one is named as open, and one of the files is 
 });
 
 test("overrides that a deployer has planted take neither a host name nor a database with an operator's deployment", async (t) => {
-  const { context, deploy, file, stack } = await stackProject(t);
+  const { context, deploy, file, service, stack } = await stackProject(t);
   await deploy(files());
   await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
   const bank = { name: 'bank', protocol: 'http', ports: { http: 80 }, routes: [{ host: 'bank.example.org' }] };
@@ -73,6 +73,21 @@ test("overrides that a deployer has planted take neither a host name nor a datab
     await changeStackRecord(context, 'shop', (one) => ({ ...one, overrides: { 'shop-web': planted } }));
     await expect(stack(['deploy', '-f', file]), 2, /in use outside its stack|has no stack/);
   }
+  await putAs(context, keyOf('demo', 'service', 'shop-web'), { ...(await service()), databases: [{ server: 'main', env: 'URL' }] });
+  await expect(stack(['deploy', '-f', file]), 2, /has no stack/);
+});
+
+test("an added domain and database restrict nothing else in an operator's own files, even after a deletion", async (t) => {
+  const { context, deploy, file, stack, write } = await stackProject(t);
+  await deploy(files());
+  await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
+  await collect(context.ops.changeService({ service: 'shop-web', databases: { URL: { server: 'main' } } }));
+  await expect(run(context, ['domain', 'add', 'shop-web', 'shop.example.org']), 0);
+  const agent = '  agent: { image: localhost/agent, cap_add: [NET_ADMIN], networks: [proxy] }\nnetworks: { proxy: { name: proxy } }';
+  write({ 'compose.yaml': `${files()['compose.yaml']}\n${agent}` });
+  await expect(stack(['deploy', '-f', file, '--allow-host-access']), 0);
+  await expect(stack(['delete', '--force']), 0);
+  await expect(stack(['deploy', '-f', file, '--allow-host-access']), 0);
 });
 
 test('a database replaces the variable of the files, outlasts deployments, and can be taken away', async (t) => {

@@ -191,8 +191,13 @@ async function end(context: CredentialsContext, type: CredentialType, id: string
     throw new PhotonError('not_found', `there is no ${type} with this id`, { next: `See: photoncloud-ctl ${type} list` });
   if (!owns(holder, record) && !manages(holder, record.roles))
     throw new PhotonError('api_denied', `this ${type} is ${describeRoles(record.roles)}, and you are ${describeRoles(holder.roles)}`);
-  if (type === 'passkey' && record.user === holder.user) await checkOwnPasskey(context, record);
+  // An older passkey belongs to a token or a certificate, which stays a way to log in.
+  if (type === 'passkey' && record.user === holder.user && sourceIdOf(record, 'user') !== undefined) await checkOwnPasskey(context, record);
   await credentials.delete(record, holder.user);
+  // The holder of a leaked token must not return by an invitation.
+  if (type === 'token' && record.sources.length === 0)
+    for (const { record: invitation } of await credentials.list('invitation'))
+      if (invitation.created_by === record.user) await credentials.delete(invitation, holder.user);
   return summaryOf(record, holder);
 }
 

@@ -59,7 +59,7 @@ import type { StackEvent } from './events.ts';
 import { checkNamedNodes, findExisting } from './existing.ts';
 import { findAttachments } from './external-networks.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
-import { hasAddedDatabase, hasUnappliedOverrides, remarkOverrides } from './overrides.ts';
+import { addedByOverrides, hasAddedDatabase, remarkOverrides } from './overrides.ts';
 import { planPulls, type PullInput } from './pulls.ts';
 import { requestReturn } from './hand-back.ts';
 import {
@@ -239,8 +239,8 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
   for (const { name } of services.filter((one) => one.stopped && servicesOf(changes).some((it) => it.name === one.name && !it.stopped)))
     yield { type: 'warning', message: `${name} is stopped, and this deployment starts it again` };
   const unchosen = changes.filter(({ manifest }) => basis.type !== 'edit' || !basis.jobs?.includes(manifest.ids[0] ?? ''));
-  if (isStored || hasUnappliedOverrides(read, services, converted.services))
-    await refuseBeyondStack(context, stack, unchosen, { isKept: isKept(basis), variables: ofDeployers });
+  const checked = isStored ? unchosen : addedByOverrides(given.overrides, unchosen);
+  await refuseBeyondStack(context, stack, checked, { isKept: isKept(basis), variables: isStored ? ofDeployers : [] });
   if (ofData) {
     await refuseSecondWriters(context, changes.filter(isService), ofData, others);
     await checkLeftData(context, changes.filter(isService), ofData);

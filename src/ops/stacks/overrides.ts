@@ -1,28 +1,38 @@
 // Checks what the cluster adds to the services of a stack, at each deployment. Any deployer of the stack may have written it.
 import type { Conversion } from '#compose/convert.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service, Stack } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
+import type { Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
+import { requestedDatabasesOf } from '#model/databases/requests.ts';
 import { isServiceVariable } from '#model/stacks/rules.ts';
 import type { WarningEvent } from '#ops/core/stream.ts';
+import type { Change } from '#ops/write/change.ts';
+import { jobNameOf } from '#plan/databases/records.ts';
+import { hostAccessOf } from '#plan/grants/host-access.ts';
+import { isService } from './claim.ts';
 import type { Basis } from './stored-input.ts';
 
 type Overrides = NonNullable<Stack['overrides']>;
 
-/** Checks whether the overrides have a host name or a database that its service lacks so far. */
-export function hasUnappliedOverrides({ overrides = {} }: Stack, present: readonly Service[], desired: readonly Service[]): boolean {
-  return Object.entries(overrides).some(([name, { databases = [], routes = [] }]) => {
-    const service = present.find((one) => one.name === name);
-    const isApplied =
-      routes.every(({ host }) => service?.routes?.some((one) => one.host === host)) &&
-      databases.every((database) => service?.databases?.some((one) => sameJson(one, database)));
-    return !isApplied && desired.some((one) => one.name === name);
+const overridesOf = (overrides: Overrides, { name }: Service) => (ownField(overrides, name) ?? {}) as ServiceOverrides;
+
+/** Returns what the overrides add to these changes: the jobs that create their databases, and services with only their routes. */
+export function addedByOverrides(overrides: Overrides, changes: readonly Change[]): Change[] {
+  const services = changes.filter(isService).map((change) => ({ change, service: change.record as Service }));
+  const jobs = services.flatMap(({ service }) =>
+    requestedDatabasesOf({ ...service, databases: overridesOf(overrides, service).databases ?? [] }).map(jobNameOf),
+  );
+  return services.flatMap(({ change, service }) => {
+    const { name, ports, routes: all = [], stack } = service;
+    if (jobs.includes(name)) return change.verdict === 'create' ? change : [];
+    const routes = all.filter(({ host }) => overridesOf(overrides, service).routes?.some((one) => one.host === host));
+    return routes.length > 0 ? { ...change, record: { name, ports, routes, stack } } : [];
   });
 }
 
-/** Checks whether the overrides give a service a database. A deployer can choose the name of its variable, and the value. */
+/** Checks whether the overrides give a database to a service with host access. A deployer can choose its variable, and the value. */
 export function hasAddedDatabase(overrides: Overrides, desired: readonly Service[]): boolean {
-  return Object.entries(overrides).some(([name, { databases }]) => databases && desired.some((one) => one.name === name));
+  return desired.some((one) => overridesOf(overrides, one).databases && hostAccessOf(one.run ?? {}).length > 0);
 }
 
 /** Warns of each of these hosts that lacks the access rules of another route. */

@@ -23,10 +23,10 @@ export function addedByOverrides(overrides: Overrides, changes: readonly Change[
     requestedDatabasesOf({ ...service, databases: overridesOf(overrides, service).databases ?? [] }).map(jobNameOf),
   );
   return services.flatMap(({ change, service }) => {
-    const { name, ports, routes: all = [], stack } = service;
+    const { name, routes: all = [] } = service;
     if (jobs.includes(name)) return change.verdict === 'create' ? change : [];
     const routes = all.filter(({ host }) => overridesOf(overrides, service).routes?.some((one) => one.host === host));
-    return routes.length > 0 ? { ...change, record: { name, ports, routes, stack } } : [];
+    return routes.length > 0 ? { ...change, record: { name, stack: service.stack, routes } as Service } : [];
   });
 }
 

@@ -1,19 +1,17 @@
 // Past events, advice and failed requests in Chromium, against the API on a store in memory.
 import assert from 'node:assert/strict';
-import { after, afterEach, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import type { Page } from 'playwright-core';
 import { operationPath } from '#api/people-protocol.ts';
-import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import { checkAccessible } from '#e2e/harness/browser.ts';
+import { startDashboard } from '#e2e/harness/dashboard.ts';
 import { keyOf, leaderKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { gapEvent } from '#plan/explain/past-events.ts';
 import { getRecord } from '#store/read.ts';
-import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
-import { linkOf } from '#controller/api/people/testing/logins.ts';
 
-let api: TestApi;
-let browser: Browser;
+const { api, logIn } = await startDashboard();
 let page: Page;
 
 const night = timestamp(Date.now() - 8 * 3_600_000);
@@ -21,7 +19,6 @@ const times = { count: 1, first_at: night, last_at: night };
 const ready = { observed_mod_revision: 1_000_000, desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
 
 before(async () => {
-  [api, browser] = await Promise.all([startTestApi(), startBrowser()]);
   await api.put(leaderKey('demo'), 'controller');
   const service = { stack: 'shop', ports: { http: 80 }, protocol: 'http', run: { image: 'shop:1' } };
   await api.put(keyOf('demo', 'service', 'shop-api'), { ...service, name: 'shop-api' });
@@ -58,12 +55,7 @@ before(async () => {
     },
   ]);
   await api.eventLog.setProblems([]);
-  page = await browser.open(`${api.url()}/login#${await linkOf(api, { certificate: await api.certificate('operator') })}`);
-});
-afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
-after(async () => {
-  await browser.close();
-  await api.close();
+  page = await logIn({ role: 'operator' });
 });
 
 const region = (name: string) => page.getByRole('region', { name, exact: true });

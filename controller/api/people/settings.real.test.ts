@@ -1,20 +1,17 @@
 // The dashboard's forms for databases, settings and new nodes, in Chromium. e2e/machines/database-pages.real.test.ts has real data.
 import assert from 'node:assert/strict';
-import { after, afterEach, before, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
 import { operationPath } from '#api/people-protocol.ts';
-import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import { checkAccessible } from '#e2e/harness/browser.ts';
+import { startDashboard } from '#e2e/harness/dashboard.ts';
 import { act, fillIn, submit } from '#e2e/harness/forms.ts';
 import { createScratch, freePort, type Scratch } from '#e2e/harness/scratch.ts';
 import { registryLogin, startPasswordRegistry } from '#e2e/harness/servers/private-registry.ts';
 import { keyOf } from '#model/core/keys.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
 import { getRecord } from '#store/read.ts';
-import { startTestApi, type TestApi } from './testing/api.ts';
-import { linkOf } from './testing/logins.ts';
 
-let api: TestApi;
-let browser: Browser;
+const { api, logIn } = await startDashboard();
 let scratch: Scratch;
 let page: Page;
 
@@ -22,11 +19,10 @@ const at = '2026-12-01T08:00:00.000Z';
 const dialog = () => page.getByRole('dialog');
 const button = (name: string, on = page) => on.getByRole('button', { name, exact: true });
 const visit = (path: string, on = page) => on.goto(api.url() + path);
-const pageOf = async (role: RoleBinding) => browser.open(`${api.url()}/login#${await linkOf(api, { headers: await api.token([role]) })}`);
 
 before(async () => {
-  [api, browser, scratch] = await Promise.all([startTestApi(), startBrowser(), createScratch('settings')]);
-  page = await pageOf({ role: 'operator' });
+  scratch = await createScratch('settings');
+  page = await logIn({ role: 'operator' });
   const files = {
     '/shop/compose.yaml': { kind: 'file', text: 'services: { web: { image: "web:1", environment: { DATABASE_URL: none } } }' },
   };
@@ -38,11 +34,7 @@ before(async () => {
   );
   assert.equal(status, 200, JSON.stringify(body));
 });
-afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
-after(async () => {
-  await browser?.close();
-  await Promise.all([api?.close(), scratch?.close()]);
-});
+after(() => scratch?.close());
 
 test('the empty list of backups leads to a target, whose failed test is shown as failed', async () => {
   await visit('/volumes');
@@ -125,7 +117,7 @@ test('a service of a stack gets a database on a new server, and a restore gets t
 });
 
 test("a viewer is offered no change and no connection string, and a stack's deployer only those of its stack", async () => {
-  const [viewer, deployer] = [await pageOf({ role: 'viewer' }), await pageOf({ role: 'deployer', stack: 'shop' })];
+  const [viewer, deployer] = [await logIn({ role: 'viewer' }), await logIn({ role: 'deployer', stack: 'shop' })];
   // A button appears only after the answer of `canI`.
   const answers: Promise<unknown>[] = [];
   viewer.on('request', (request) => request.url().endsWith(operationPath('canI')) && answers.push(request.response()));

@@ -3,11 +3,12 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import dns from 'node:dns/promises';
 import { once } from 'node:events';
-import { after, afterEach, before, mock, test } from 'node:test';
+import { after, before, mock, test } from 'node:test';
 import packet from 'dns-packet';
 import type { Page } from 'playwright-core';
 import { ClusterAgents } from '#api/cluster-agents.ts';
-import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import { checkAccessible } from '#e2e/harness/browser.ts';
+import { startDashboard } from '#e2e/harness/dashboard.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { builderRole } from '#model/stacks/git.ts';
@@ -15,22 +16,13 @@ import { MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { opContext } from '#ops/testing/context.ts';
 import { MemoryGit } from '#ops/testing/git.ts';
 import { catalogFiles } from '#ops/testing/templates.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
-import { startTestApi, type TestApi } from './testing/api.ts';
-import { linkOf } from './testing/logins.ts';
 
-let api: TestApi;
-let browser: Browser;
+const { api, logIn } = await startDashboard();
 let page: Page;
 const git = new MemoryGit();
 const nameServer = createSocket('udp4');
 
-async function logIn(...roles: RoleBinding[]): Promise<Page> {
-  return browser.open(`${api.url()}/login#${await linkOf(api, { headers: await api.token(roles, roles[0]?.role) })}`);
-}
-
 before(async () => {
-  api = await startTestApi();
   await api.put(keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', api_port: 9102, roles: [builderRole, 'ingress'] });
   await putAlive({ ...opContext(), store: api.store }, 'n1');
   const agents = await new MemoryAgents({ n1: { git, buildLog: ['STEP 1/1'] } }).openAgents();
@@ -44,17 +36,10 @@ before(async () => {
   });
   await once(nameServer.bind(0, '127.0.0.1'), 'listening');
   dns.setServers([`127.0.0.1:${nameServer.address().port}`]);
-  browser = await startBrowser();
   page = await logIn({ role: 'operator' });
 });
 
-afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
-
-after(async () => {
-  await browser.close();
-  await api.close();
-  nameServer.close();
-});
+after(() => nameServer.close());
 
 const visit = (path: string, on = page) => on.goto(api.url() + path);
 const button = (name: string) => page.getByRole('button', { name, exact: true }).first();

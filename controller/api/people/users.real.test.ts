@@ -1,25 +1,15 @@
 // The pages for users in Chromium.
 import assert from 'node:assert/strict';
-import { after, afterEach, before, test } from 'node:test';
+import { test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
-import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
-import { startTestApi, type TestApi } from './testing/api.ts';
+import { checkAccessible } from '#e2e/harness/browser.ts';
+import { startDashboard } from '#e2e/harness/dashboard.ts';
 import { codeOf, invite } from './testing/logins.ts';
 
 const host = 'cloud.example';
 const password = 'correct horse battery';
-let api: TestApi;
-let browser: Browser;
+const { api, browser } = await startDashboard({ host, address: '127.0.0.1' });
 let admin: Page;
-
-before(async () => {
-  [api, browser] = await Promise.all([startTestApi(), startBrowser({ host, address: '127.0.0.1' })]);
-});
-afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
-after(async () => {
-  await browser.close();
-  await api.close();
-});
 
 const click = (within: Page | Locator, name: string) => within.getByRole('button', { name, exact: true }).click();
 const fill = (within: Page | Locator, label: string, text: string) => within.getByLabel(label, { exact: true }).fill(text);

@@ -1,26 +1,22 @@
 // The charts of the dashboard in Chromium, with a day of history behind a real agent's API, and a node that does not answer.
 import assert from 'node:assert/strict';
-import { after, afterEach, before, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
+import type { AgentApi } from '#agent/api/server.ts';
 import { HistoryFile } from '#agent/explain/usage/history-file.ts';
-import { noFunctions } from '#agent/testing/no-functions.ts';
-import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
-import { linkOf } from '#controller/api/people/testing/logins.ts';
-import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import { startAgentApi } from '#e2e/harness/agent-api.ts';
+import { checkAccessible } from '#e2e/harness/browser.ts';
+import { startDashboard } from '#e2e/harness/dashboard.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { selfSigned } from '#pki/ca/issue.ts';
-import { generateKey } from '#pki/x509/keys.ts';
 import { floorTo, minuteMs } from '#plan/explain/usage/history.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
-let api: TestApi;
+const { api, logIn } = await startDashboard();
 let agent: AgentApi;
 let history: HistoryFile;
-let browser: Browser;
 let page: Page;
 
 /** Records the last ten hours, without one in which the node was down. Memory grows until the app restarts. */
@@ -43,26 +39,14 @@ async function recordNight(): Promise<void> {
 }
 
 before(async () => {
-  [api, browser] = await Promise.all([startTestApi(), startBrowser()]);
   history = new HistoryFile(`${await ownDirectory('run', 'history')}/history.db`, api.log);
   await recordNight();
-  const { privateKey, privateKeyPem: keyPem } = generateKey();
-  const { certPem, fingerprintSha256, notAfter } = selfSigned('n', { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
-  const credentials = async () => ({ certPem, keyPem, bundlePem: '' });
-  agent = await openAgentApi({ ...api, ...noFunctions, listen: '127.0.0.1:0', credentials, policy: () => ({}), history });
-  await api.put(keyOf('demo', 'node', 'n'), { node_id: 'n', ip: '127.0.0.1', api_port: agent.port });
-  const binding = { subject: 'spiffe://photoncloud/demo/node/n', ca_id: '0123456789abcdef', last_rotated_at: timestamp(0) };
-  await api.put(keyOf('demo', 'node-certificate', 'n'), {
-    ...binding,
-    expires_at: timestamp(notAfter),
-    fingerprint_sha256: fingerprintSha256,
-  });
+  agent = await startAgentApi(api, { history });
   await api.put(keyOf('demo', 'service', 'shop-web'), serviceOf('shop-web', { stack: 'shop' }));
-  page = await browser.open(`${api.url()}/login#${await linkOf(api, { certificate: await api.certificate('operator') })}`);
+  page = await logIn({ role: 'operator' });
 });
-afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
 after(async () => {
-  for (const part of [browser, agent, history, api]) await part.close();
+  for (const part of [agent, history]) await part.close();
 });
 
 const chart = (name: string | RegExp) => page.getByRole('img', { name });

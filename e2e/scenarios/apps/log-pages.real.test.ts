@@ -5,24 +5,20 @@ import { rm } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { after, afterEach, before, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
+import type { AgentApi } from '#agent/api/server.ts';
 import { LogArchive } from '#agent/logs/log-archive.ts';
-import { noFunctions } from '#agent/testing/no-functions.ts';
-import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
-import { linkOf } from '#controller/api/people/testing/logins.ts';
-import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import { startAgentApi } from '#e2e/harness/agent-api.ts';
+import { checkAccessible } from '#e2e/harness/browser.ts';
+import { startDashboard } from '#e2e/harness/dashboard.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { selfSigned } from '#pki/ca/issue.ts';
-import { generateKey } from '#pki/x509/keys.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
-let api: TestApi;
+const { api, logIn } = await startDashboard();
 let agent: AgentApi;
-let browser: Browser;
 let page: Page;
 let dir: string;
 
@@ -37,7 +33,7 @@ const outputs = {
 };
 
 before(async () => {
-  [api, browser, dir] = await Promise.all([startTestApi(), startBrowser(), ownDirectory('run', 'logs')]);
+  dir = await ownDirectory('run', 'logs');
   const archive = new LogArchive({ ...api, dir, keepMs: 3_600_000, keepBytes: 1_000_000 });
   for (const [service, lines] of Object.entries(outputs)) {
     await api.put(keyOf('demo', 'service', service), serviceOf(service, { stack: 'shop' }));
@@ -45,33 +41,16 @@ before(async () => {
       ReadableStream.from(lines.map((line, at) => [{ time: timestamp(nightMs + 1000 * at), text: line, at: `1-${at}` }])),
     );
   }
-  const { privateKey, privateKeyPem: keyPem } = generateKey();
-  const { certPem, fingerprintSha256, notAfter } = selfSigned('n', { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
-  agent = await openAgentApi({
-    ...api,
-    ...noFunctions,
-    listen: '127.0.0.1:0',
-    credentials: () => Promise.resolve({ certPem, keyPem, bundlePem: '' }),
-    policy: () => ({}),
+  agent = await startAgentApi(api, {
     logs: {
       read: ({ instanceId, query, service }, signal) => archive.read(service, instanceId, query, signal),
       gone: (names) => archive.list(names.split(',')),
     },
   });
-  await api.put(keyOf('demo', 'node', 'n'), { node_id: 'n', ip: '127.0.0.1', api_port: agent.port });
-  const binding = { subject: 'spiffe://photoncloud/demo/node/n', ca_id: '0123456789abcdef', last_rotated_at: timestamp(0) };
-  await api.put(keyOf('demo', 'node-certificate', 'n'), {
-    ...binding,
-    expires_at: timestamp(notAfter),
-    fingerprint_sha256: fingerprintSha256,
-  });
-  page = await browser.open(`${api.url()}/login#${await linkOf(api, { certificate: await api.certificate('operator') })}`);
+  page = await logIn({ role: 'operator' });
 });
-afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
 after(async () => {
-  await browser.close();
   await agent.close();
-  await api.close();
   await rm(dir, { recursive: true });
 });
 

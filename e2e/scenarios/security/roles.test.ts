@@ -6,14 +6,13 @@ import { text } from 'node:stream/consumers';
 import { after, before, test, type TestContext } from 'node:test';
 import { WebSocket } from 'ws';
 import { dataPath, historyPath, relayPath } from '#api/agent-protocol.ts';
-import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
+import type { AgentApi } from '#agent/api/server.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
 import { operationPath } from '#api/people-protocol.ts';
+import { startAgentApi } from '#e2e/harness/agent-api.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { selfSigned } from '#pki/ca/issue.ts';
-import { generateKey } from '#pki/x509/keys.ts';
 import { type PersonRole, personRoles, type RoleBinding } from '#plan/access/person.ts';
 import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -27,17 +26,10 @@ const archiveOf = (volume: string): string => `/v1/nodes/n/volumes/${volume}/${'
 
 before(async () => {
   api = await startTestApi();
-  const { privateKey, privateKeyPem: keyPem } = generateKey();
-  const { certPem, fingerprintSha256, notAfter } = selfSigned('n', { privateKey, now: Date.now(), lifetimeMs: 86_400_000 });
   const services = ['shop-web', 'shop-host', 'blog-web'];
   const instances = services.map((service) => ({ service, instance_id: instanceOf(service), resources: {} }));
   const series = services.map((service) => ({ stack: service.slice(0, 4), service, route: '', sums: { restarts: 1 } }));
-  agent = await openAgentApi({
-    ...api,
-    ...noFunctions,
-    listen: '127.0.0.1:0',
-    credentials: () => Promise.resolve({ certPem, keyPem, bundlePem: '' }),
-    policy: () => ({}),
+  agent = await startAgentApi(api, {
     logs: {
       read: async ({ instanceId }) =>
         (async function* () {
@@ -60,13 +52,6 @@ before(async () => {
     },
   });
   agent.tunnels.follow({ work: [] });
-  await api.put(keyOf('demo', 'node', 'n'), { node_id: 'n', ip: '127.0.0.1', api_port: agent.port });
-  const binding = { subject: 'spiffe://photoncloud/demo/node/n', ca_id: '0123456789abcdef', last_rotated_at: timestamp(0) };
-  await api.put(keyOf('demo', 'node-certificate', 'n'), {
-    ...binding,
-    expires_at: timestamp(notAfter),
-    fingerprint_sha256: fingerprintSha256,
-  });
   for (const name of services) await api.put(keyOf('demo', 'service', name), serviceOf(name, { stack: name.slice(0, 4) }));
   await api.put(keyOf('demo', 'grant', 'shop-host'), { service: 'shop-host', access: ['network'], later_revisions: true });
 });

@@ -11,6 +11,7 @@ import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts'
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
+import type { PastRow } from '#plan/explain/usage/history.ts';
 import { residentMiB, spentMs } from '#bench/harness/processes.ts';
 import { type Figure, median, printTable, round } from '#bench/harness/report.ts';
 import { allowSwarm } from '#bench/harness/swarm.ts';
@@ -62,7 +63,8 @@ export async function historyOnMachine(): Promise<Figure[]> {
     const periodS = 5;
     // The first recording loads its code.
     await sleep(settleMs + 60_000 - ((Date.now() + 1000) % 60_000));
-    while (minutes.length < 3) {
+    // The kernel counts in steps of 10 ms, and a garbage collection can fall into either period, so single minutes differ much.
+    while (minutes.length < 9) {
       const periods: number[] = [];
       while (periods.length < 60 / periodS) {
         const seconds = periodS - (((Date.now() + 1500) / 1000) % periodS) + 0.5;
@@ -70,6 +72,14 @@ export async function historyOnMachine(): Promise<Figure[]> {
       }
       minutes.push({ addedMs: (periods[0] ?? 0) - (periods[30 / periodS] ?? 0), totalMs: periods.reduce((sum, ms) => sum + ms) });
     }
+    // An agent that records nothing would meet the target.
+    const { stdout } = await cluster.admin.ctl(['top', '--since', '5m', '-o', 'json']);
+    const { rows } = JSON.parse(stdout) as { rows: PastRow[] };
+    if (rows.filter((one) => one.memory_bytes).length < services.length) throw new Error('the agent has not recorded all services');
+    printTable('processor time of each minute', [
+      ['ms for history', 'ms in all'],
+      ...minutes.map(({ addedMs, totalMs }) => [addedMs, totalMs].map((ms) => ms.toFixed(0))),
+    ]);
     const [value = 0, peerValue = 0] = (['addedMs', 'totalMs'] as const).map((name) => median(minutes.map((one) => one[name])) / 60);
     return [{ name: 'CPU for history', unit: 'ms/s', value, peer: 'idle machine', peerValue, compared: 'ratio', target: { at_most: 0.1 } }];
   } finally {

@@ -50,7 +50,7 @@ export class HistoryFile {
   add(atMs: number, series: readonly SeriesSums[]): Promise<void> {
     return this.#file.write((database) => {
       this.#makeRoom(database, atMs);
-      const isMeasured = Boolean(database.prepare(selectMinutes).get(minuteMs, atMs)?.['minutes']);
+      const isMeasured = measuredMinutes(database, minuteMs, atMs) > 0;
       const statement = database.prepare(insert);
       for (const { stack, service, route, sums } of series) {
         const added: Sums = isMeasured ? amountsIn(sums, countNames) : sums;
@@ -112,10 +112,23 @@ function oldestOf(database: DatabaseSync, stepMs: number): number {
   return Number(database.prepare('SELECT min(at) AS at FROM history WHERE step = ?').get(stepMs)?.['at'] ?? Infinity);
 }
 
-/** Returns the requested step, or a longer one if hours of the range are older than all steps of that resolution. */
-function stepOf(database: DatabaseSync, query: HistoryQuery): number {
-  const lost = database.prepare('SELECT 1 FROM history WHERE step = ? AND at >= ? AND at < ? AND at <= ? LIMIT 1');
-  const isComplete = (stepMs: number): boolean =>
-    !lost.get(hourMs, floorTo(query.sinceMs, hourMs), query.untilMs, oldestOf(database, stepMs) - hourMs);
+/** Returns the minutes that the node has measured in one step. */
+function measuredMinutes(database: DatabaseSync, stepMs: number, atMs: number): number {
+  return Number(database.prepare(selectMinutes).get(stepMs, atMs)?.['minutes'] ?? 0);
+}
+
+/** Returns the requested step, or a longer one if that resolution has lost a part of the range that the hours still have. */
+function stepOf(database: DatabaseSync, { sinceMs, untilMs, ...query }: HistoryQuery): number {
+  const anyHour = database.prepare('SELECT 1 FROM history WHERE step = ? AND at >= ? AND at < ? LIMIT 1');
+  const isComplete = (stepMs: number): boolean => {
+    const oldestMs = oldestOf(database, stepMs);
+    if (oldestMs <= sinceMs) return true;
+    const edgeMs = floorTo(oldestMs, hourMs);
+    if (anyHour.get(hourMs, floorTo(sinceMs, hourMs), Math.min(untilMs, edgeMs))) return false;
+    if (untilMs <= edgeMs) return true;
+    // The hour of the oldest step has lost its first steps, unless the node began to measure then.
+    const kept = Array.from({ length: hourMs / stepMs }, (_, at) => measuredMinutes(database, stepMs, edgeMs + at * stepMs));
+    return kept.reduce((sum, minutes) => sum + minutes) >= measuredMinutes(database, hourMs, edgeMs);
+  };
   return resolutions.find(({ stepMs }) => stepMs >= query.stepMs && isComplete(stepMs))?.stepMs ?? hourMs;
 }

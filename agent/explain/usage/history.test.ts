@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { dayMs } from '#model/core/time.ts';
+import fc from '#model/testing/fast-check.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import { type HistoryQuery, hourMs, minuteMs, type SeriesSums, type Sums } from '#plan/explain/usage/history.ts';
+import { floorTo, type HistoryQuery, hourMs, minuteMs, type SeriesSums, type Sums } from '#plan/explain/usage/history.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { HistoryFile } from './history-file.ts';
@@ -86,7 +87,7 @@ test('minutes are kept for two days, tens of minutes for a week, and hours for 3
   assert.deepEqual(found, [1, 1, 10, 60, 60, undefined]);
 });
 
-test('a file that is too small for all services keeps its size and the newest minutes, and answers with coarser steps', async (t) => {
+test('a file that is too small for all services keeps its size and the newest minutes, and responds with coarser steps', async (t) => {
   const mostBytes = 400_000;
   const { file, path, read } = await fileOf(t, mostBytes);
   const minute = [node, ...Array.from({ length: 40 }, (_, at) => of(`shop-${at}`, { memory_bytes: 5 }))];
@@ -95,6 +96,36 @@ test('a file that is too small for all services keeps its size and the newest mi
   assert.deepEqual([first.stepMs, first.points.length, last.stepMs, last.points.length], [10 * minuteMs, 6, minuteMs, 20]);
   await file.close();
   assert.ok((await stat(path)).size <= mostBytes);
+});
+
+test('a range of any age has each minute that was recorded in its steps, also at the edge of a resolution', async (t) => {
+  const { file, read } = await fileOf(t);
+  // Three hours with a pause. Later minutes then delete their fine steps, a few at a time.
+  const recorded = Array.from({ length: 180 }, (_, at) => at + 7).filter((at) => at < 100 || at > 125);
+  for (const at of recorded) await file.add(startMs + at * minuteMs, [node]);
+  const ranges = fc.record({ first: fc.integer({ min: -20, max: 200 }), length: fc.integer({ min: 1, max: 90 }) });
+  const steps = new Set<number>();
+  const check = async ({ first, length }: { first: number; length: number }): Promise<void> => {
+    const { points, stepMs } = await read({ sinceMs: startMs + first * minuteMs, untilMs: startMs + (first + length) * minuteMs });
+    const step = stepMs / minuteMs;
+    const expected = recorded.filter((at) => at >= floorTo(first, step) && floorTo(at, step) < first + length);
+    assert.equal(
+      points.reduce((sum, { sums }) => sum + (sums.minutes ?? 0), 0),
+      expected.length,
+    );
+    steps.add(step);
+  };
+  await fc.assert(fc.asyncProperty(ranges, check), { numRuns: 20 });
+  assert.deepEqual([...steps], [1], 'a young file has all minutes');
+  for (const [days, step] of [
+    [3, 1],
+    [8, 10],
+  ] as const)
+    for (let at = 0; at < 80 / step; at++) {
+      await file.add(startMs + days * dayMs + at * step * minuteMs, [node]);
+      if (at % (10 / step) === 0) await fc.assert(fc.asyncProperty(ranges, check), { numRuns: 20 });
+    }
+  assert.deepEqual(steps, new Set([1, 10, 60]));
 });
 
 function instance(startedAt: number, revision = 'r'): LocalInstance {
@@ -130,10 +161,20 @@ test('the agent writes once at the end of each minute, counts restarts but no ro
   await clock.advance(60_000);
   const web = (sums: Sums) => ({ stack: 'shop', service: 'web', route: '', sums });
   assert.deepEqual(written, [
-    [0, web({ running_minutes: 1, memory_bytes: 5000, restarts: 2, requests: 2 })],
+    [0, web({ restarts: 2, requests: 2 })],
     [minuteMs, web({ running_minutes: 1, cpu_millicores: 500, memory_bytes: 5000, restarts: 0, requests: 2 })],
     [2 * minuteMs, web({ restarts: 1 })],
   ]);
+});
+
+test('the first minute of an instance counts from its start', async () => {
+  const written: unknown[] = [];
+  const { clock, follow } = recorderOf(async (_atMs, series) => void written.push(series.at(-1)?.sums));
+  follow();
+  await clock.advance(70_000);
+  follow(instance(clock.now()));
+  await clock.advance(30_000);
+  assert.partialDeepStrictEqual(written[1], { running_minutes: 0.5, memory_bytes: 2500 });
 });
 
 test('a file that cannot be written causes one warning and a gap, and is used again when it can', async (t) => {

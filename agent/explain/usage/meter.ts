@@ -60,12 +60,13 @@ export class UsageMeter implements Part {
   async #measure(): Promise<Sample> {
     const { clock, measure } = this.#options;
     const running = [...this.#running];
-    const atMs = clock.monotonic();
+    const [atMs, nowMs] = [clock.monotonic(), clock.now()];
     const [usages, machine] = await Promise.all([measure.units(running.map(([, one]) => one)), measure.machine()]);
     const last = this.#last;
     const instances = running.map(([name, { instanceId, resources, service, unit }], at) => {
       const reading = continueReading(last?.instances.get(name), `${unit.id} ${unit.startedAt}`, usages[at] ?? {});
-      return [name, { service, instanceId, resources, ...reading }] as const;
+      const age = unit.startedAt === undefined ? {} : { ageMs: nowMs - unit.startedAt };
+      return [name, { service, instanceId, resources, ...reading, ...age, sharesNetwork: unit.joined !== undefined }] as const;
     });
     this.#previous = last;
     this.#last = { atMs, node: continueReading(last?.node, 'node', machine.usage), disks: machine.disks, instances: new Map(instances) };

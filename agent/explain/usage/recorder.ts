@@ -2,9 +2,9 @@
 // Guarantees: one measurement and one write a minute, in the background. If one fails, the history has a gap, and nothing else happens.
 import type { Part, PassResult } from '#agent/core/part.ts';
 import type { IngressTable } from '#model/core/generated.ts';
-import { floorTo, type Minute, minuteMs, seriesOfMinute } from '#plan/explain/usage/history.ts';
+import { floorTo, loadOfMinute, type Minute, minuteMs, seriesOfMinute } from '#plan/explain/usage/history.ts';
 import type { Series } from '#plan/explain/usage/requests.ts';
-import { nodeLoadBetween, type Sample } from '#plan/explain/usage/usage.ts';
+import type { Sample } from '#plan/explain/usage/usage.ts';
 import type { Clock, Log, SidecarAdmin, Timer } from '#platform/ports.ts';
 import type { HistoryFile } from './history-file.ts';
 import type { UsageMeter } from './meter.ts';
@@ -77,7 +77,7 @@ export class HistoryRecorder implements Part {
     const previous = this.#previous;
     const sample = await (this.#previous = usage.sample());
     const requests = await Promise.all((await sidecars()).map((sidecar) => sidecar.takeRequests()));
-    return { load: nodeLoadBetween((await previous) ?? sample, sample, {}), requests: requests.flat() };
+    return { load: loadOfMinute((await previous) ?? sample, sample), requests: requests.flat() };
   }
 
   async #record(atMs: number, measure: () => Promise<Pick<Minute, 'load' | 'requests'>>): Promise<void> {

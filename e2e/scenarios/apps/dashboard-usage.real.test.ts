@@ -1,4 +1,4 @@
-// The charts of the dashboard in Chromium, with a day of history behind a real agent's API, and a node that does not answer.
+// The charts of the dashboard in Chromium, with a day of history behind a real agent's API, and a node that does not respond.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
@@ -58,10 +58,14 @@ test('a stack leads to the charts of its service and of a route, and the time ra
   await chart('Restarts. Total 2').waitFor();
   await page.getByRole('link', { name: 'shop-web' }).first().click();
   await chart('Memory. Peak 300 MiB').waitFor();
-  await chart(/^Memory/)
+  const mark = await chart(/^Memory/)
     .getByTitle(/shop-web-0-1a2b3c: .*137/)
     .nth(1)
-    .waitFor();
+    .boundingBox();
+  const data = await chart(/^Memory/)
+    .locator('.u-over')
+    .boundingBox();
+  assert.ok(mark && data && mark.y + mark.height <= data.y, 'a mark is above the data');
   await checkAccessible(page);
   await page.getByRole('link', { name: 'shop.example/' }).click();
   await page.getByRole('heading', { name: 'History of shop.example/' }).waitFor();
@@ -69,7 +73,7 @@ test('a stack leads to the charts of its service and of a route, and the time ra
   assert.equal(await chart(/^Memory/).count(), 0);
 });
 
-test('a drag selects a time, and a time without measurements or a node that does not answer is not shown as zero', async () => {
+test('a drag selects a time, and a time without measurements or a node that does not respond is not shown as zero', async () => {
   await page.goto(`${api.url()}/services/shop-web/usage`);
   const position = (x: number) => ({ x, y: 50 });
   await chart(/^CPU/).dragTo(chart(/^CPU/), { sourcePosition: position(100), targetPosition: position(130), force: true });

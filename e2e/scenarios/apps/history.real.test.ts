@@ -33,9 +33,9 @@ async function ask(node: number, path: string): Promise<string> {
   return text(response);
 }
 
-const top = (subject: string): Promise<PastRow[]> => cluster.ctlJson<PastRow[]>(['top', subject, '--since', '1h']);
+const top = async (subject: string) => (await cluster.ctlJson<{ rows: PastRow[] }>(['top', subject, '--since', '1h'])).rows;
 
-test('top has the requests of each route through both nodes and a restart, also after the agents have restarted', async () => {
+test('top has the requests of each route through both nodes and a restart, even after the agents have restarted', async () => {
   for (const node of [0, 1]) for (const path of ['/', '/fail', '/slow']) assert.doesNotMatch(await ask(node, path), /photoncloud-route/);
   await ask(0, '/exit');
   await eventually(cluster, 'the recorded minute', async () => {

@@ -7,14 +7,12 @@ import { readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { checkExists, listKind } from '#ops/store/read.ts';
 import {
-  floorTo,
-  historyMs,
   type HistoryQuery,
   type HistorySubject,
   type MergedHistory,
   mergeHistories,
-  minuteMs,
-  stepFor,
+  type NodeHistory,
+  queryFor,
 } from '#plan/explain/usage/history.ts';
 import type { Series } from '#plan/explain/usage/requests.ts';
 import { type Row, usageRowsOf, type Subject, subjects } from '#plan/explain/usage/rows.ts';
@@ -97,27 +95,33 @@ export interface UsageHistory extends MergedHistory {
  */
 export async function usageHistory(context: AgentsContext, input: UsageHistoryQuery): Promise<UsageHistory> {
   const { node, subject } = input;
-  const range = rangeOf(input, context.clock.now());
+  const nowMs = context.clock.now();
+  const range = rangeOf(input, nowMs);
   await checkExists(context);
   const query = { ...range, ...(subject === 'nodes' ? { service: '' } : await seriesOf(context, input)) };
   // All of them: instances may have left a node, and the nodes of callers count the requests.
   const nodes = (await nodeIdsOf(context)).filter((id) => node === undefined || id === node);
-  const { answers, unanswered } = await askNodes(
-    context,
-    nodes,
-    (agents, id, signal) => agents.history(id, query, signal),
-    historyAnswerMs,
-  );
-  return { ...mergeHistories(subject, query, answers), unanswered };
+  const answers = new Map<string, NodeHistory>();
+  const unanswered: Unanswered[] = [];
+  // If a node has only longer steps, they cover a wider range, which the other nodes must then add up too.
+  for (let asked = nodes; ; ) {
+    const found = await askNodes(context, asked, (agents, id, signal) => agents.history(id, query, signal), historyAnswerMs);
+    for (const id of asked) answers.delete(id);
+    for (const [id, history] of found.answers) answers.set(id, history);
+    unanswered.push(...found.unanswered);
+    const stepMs = Math.max(query.stepMs, ...[...answers.values()].map((one) => one.stepMs));
+    if (stepMs === query.stepMs) return { ...mergeHistories(subject, query, answers, nowMs), unanswered };
+    query.stepMs = stepMs;
+    asked = [...answers].flatMap(([id, one]) => (one.stepMs < stepMs ? id : []));
+  }
 }
 
 function rangeOf({ since = '1h', until }: UsageHistoryQuery, nowMs: number): HistoryQuery {
   const [firstMs, lastMs] = [parseTime(since, nowMs), until === undefined ? nowMs : parseTime(until, nowMs, '--until')];
   if (firstMs >= lastMs) throw new PhotonError('invalid_argument', 'the time range is empty: its start is not before its end');
-  // The current minute is not recorded yet.
-  const within = (ms: number): number => Math.round(Math.min(Math.max(ms, nowMs - historyMs, 0), floorTo(nowMs, minuteMs)));
-  const [sinceMs, untilMs] = [within(firstMs), within(lastMs)];
-  return { sinceMs, untilMs, stepMs: stepFor(untilMs - sinceMs) };
+  const query = queryFor(firstMs, lastMs, nowMs);
+  if (!query) throw new PhotonError('invalid_argument', 'the time range is too old: the nodes keep the last 30 days');
+  return query;
 }
 
 async function seriesOf(context: OpContext, { route, service, stack }: UsageHistoryQuery): Promise<Partial<Series>> {

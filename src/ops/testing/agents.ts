@@ -83,7 +83,8 @@ export class MemoryAgents implements Agents<never> {
   async history(nodeId: string, { service, sinceMs, stepMs }: HistoryQuery): Promise<NodeHistory> {
     const load = await this.usage(nodeId);
     const stacks = new Map(load.instances.map((one) => [one.service, '']));
-    const all = seriesOfMinute({ load, stacks, restarted: [], requests: [], routes: new Map() });
+    const runs = load.instances.map((one) => ({ ...one, share: 1 }));
+    const all = seriesOfMinute({ load: { ...load, runs }, stacks, restarted: [], requests: [], routes: new Map() });
     const series = all.filter((one) => (service === undefined ? one.service !== '' : one.service === service));
     return { stepMs, points: [{ atMs: sinceMs, sums: { ...series[0]?.sums, minutes: 1 } }], series };
   }

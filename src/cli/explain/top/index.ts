@@ -33,12 +33,19 @@ async function pastTop(
   query: { subject: HistorySubject; since: string | undefined; until: string | undefined },
 ): Promise<number> {
   const { terminal } = context;
-  const { rows, unanswered } = await context.ops.usageHistory(query);
+  const { rows, since, unanswered, until } = await context.ops.usageHistory(query);
   if (context.signal.aborted) return exitCodes.interrupted;
-  printResult(context, rows, () => terminal.out(renderPast(query.subject, rows, terminal.colour)));
+  printResult(context, { since, until, rows }, () => {
+    terminal.out(renderPast(query.subject, rows, terminal.colour));
+    terminal.err(`from ${withoutMs(since)} to ${withoutMs(until)}, in the whole steps that the nodes have recorded\n`);
+    if (query.subject === 'routes' || (query.subject === 'services' && rows.some((one) => one.requests === undefined)))
+      terminal.err('only HTTP and gRPC requests that pass a sidecar are counted; TCP, UDP and calls in the kernel have no figures\n');
+  });
   terminal.err(notesOf(terminal, unanswered));
   return unanswered.length > 0 ? exitCodes.failed : exitCodes.done;
 }
+
+const withoutMs = (time: string): string => time.replace(/\.\d+Z$/, 'Z');
 
 async function top(context: Context, subject: Subject): Promise<number> {
   const { signal, terminal } = context;

@@ -25,6 +25,8 @@ export interface ChartKind {
 
 export interface Mark {
   atMs: number;
+  /** Chooses its shape. */
+  mark: string;
   tone: Tone;
   text: string;
 }
@@ -40,7 +42,7 @@ const day = { month: 'short', day: 'numeric' } as const;
 const clock = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
 export const timeOf = (ms: number): string => new Date(ms).toLocaleString([], { ...day, ...clock });
 const tickOf = (ms: number): string => new Date(ms).toLocaleString([], new Date(ms).setHours(0, 0, 0, 0) === ms ? day : clock);
-const height = 140;
+const height = 156;
 
 /** No line shows these. */
 function lonePoints({ data }: Plot, line: number): number[] {
@@ -65,7 +67,8 @@ function optionsFor(element: HTMLElement, { format, isCount, least, lines }: Cha
     width: element.clientWidth,
     height,
     ms: 1,
-    padding: [8, 16, 0, 0],
+    // The marks are in the padding above the data.
+    padding: [24, 16, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: true, y: false, setScale: false, dist: 8 } },
     scales: { x: { range }, y: { range: (_plot, _least, most) => [0, Math.max((most ?? 0) * 1.15, least)] } },
@@ -133,10 +136,11 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
       <div ref={element} className="chart" role="img" aria-label={`${label}. ${summary}`} />
       {area &&
         createPortal(
-          marks.map(({ atMs, text, tone }, at) => (
+          marks.map(({ atMs, mark, text, tone }, at) => (
             <i
               key={at}
               className={tone}
+              data-mark={mark}
               title={text}
               style={{ left: `${Math.min(100, Math.max(0, (100 * (atMs - firstMs)) / (lastMs - firstMs)))}%` }}
             />

@@ -4,12 +4,13 @@ import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Empty, Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { type Column, Table } from '#dashboard/ui/table.tsx';
-import { Paragraph, Status } from '#dashboard/ui/text.tsx';
+import { Paragraph } from '#dashboard/ui/text.tsx';
 import { TimeRangePicker, useTimeRange } from '#dashboard/ui/time-range.tsx';
 import { units, unknown } from '#dashboard/ui/usage.tsx';
 import { Chart, type ChartKind, type Mark, timeOf } from './chart.tsx';
 
-type Row = ResultOf<'usageHistory'>['rows'][number];
+type History = ResultOf<'usageHistory'>;
+type Row = History['rows'][number];
 
 interface UsageProps {
   kind: 'service' | 'stack' | 'node';
@@ -53,7 +54,7 @@ export default function UsageHistory({ kind, name }: UsageProps) {
   const events = useOperation('listEvents', { subject: `${kind}/${name}`, notable: true, limit, ...range }, { watch: ['event', 'stack'] });
   const marks = (events.data ?? []).flatMap(({ first_at: at, id, mark, message }): Mark[] =>
     markKinds.flatMap((one) =>
-      one.mark === mark ? { atMs: Date.parse(at), tone: one.tone, text: `${timeOf(Date.parse(at))} ${id}: ${message}` } : [],
+      one.mark === mark ? { ...one, atMs: Date.parse(at), text: `${timeOf(Date.parse(at))} ${id}: ${message}` } : [],
     ),
   );
   const zoom = (sinceMs: number, untilMs: number): void =>
@@ -83,7 +84,7 @@ export default function UsageHistory({ kind, name }: UsageProps) {
         )}
         <Loaded query={history}>{(found) => <Charts history={found} marks={marks} onSelect={zoom} isNode={kind === 'node'} />}</Loaded>
       </Section>
-      {kind !== 'node' && history.isSuccess && history.data.rows.length > 0 && <Totals kind={kind} rows={history.data.rows} kept={kept} />}
+      {kind !== 'node' && history.isSuccess && history.data.rows.length > 0 && <Totals kind={kind} history={history.data} kept={kept} />}
     </>
   );
 }
@@ -105,9 +106,9 @@ function Charts({ isNode, ...props }: Omit<Parameters<typeof Chart>[0], 'kind'> 
       ) : (
         <>
           <p className="row muted">
-            {markKinds.map(({ label, tone }) => (
+            {markKinds.map(({ label, mark, tone }) => (
               <span key={label}>
-                <Status tone={tone}>{label}</Status>
+                <i className={tone} data-mark={mark} /> {label}
               </span>
             ))}
             <span className="grow" />
@@ -137,7 +138,7 @@ function figure(title: string, of: keyof Row, format: (amount: number) => string
 }
 
 /** `kept`: the time range, as a part of an address. */
-function Totals({ kind, rows, kept }: { kind: 'service' | 'stack'; rows: readonly Row[]; kept: string }) {
+function Totals({ kind, history: { rows, since, until }, kept }: { kind: 'service' | 'stack'; history: History; kept: string }) {
   const link = ({ route, service }: Row) => (
     <Link href={`/services/${service}/usage?${kept}${route === undefined ? '' : `&route=${encodeURIComponent(route)}`}`}>
       {route ?? service}
@@ -155,7 +156,7 @@ function Totals({ kind, rows, kept }: { kind: 'service' | 'stack'; rows: readonl
   ];
   const title = kind === 'service' ? 'Route' : 'Service';
   return (
-    <Section title={`${title}s`}>
+    <Section title={`${title}s`} note={`From ${timeOf(Date.parse(since))} to ${timeOf(Date.parse(until))}`}>
       <Table
         label={subjects[kind]}
         rows={rows}

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import {
   hourMs,
   linesOfHistory,
+  loadOfMinute,
   mergeHistories,
   minuteMs,
   type NodeHistory,
@@ -13,6 +14,7 @@ import {
   type Sums,
 } from './history.ts';
 import { countRequest, countsForService, latencyOf, type RequestSums } from './requests.ts';
+import { continueReading, type InstanceReading, type Sample, type Usage } from './usage.ts';
 
 const web = { stack: 'shop', service: 'web', route: '' };
 
@@ -23,7 +25,8 @@ function nodeWith(stepMs: number, ...steps: (Sums | undefined)[]): NodeHistory {
 }
 
 function merge(untilMs: number, ...nodes: NodeHistory[]) {
-  return mergeHistories('services', { sinceMs: 0, untilMs, stepMs: minuteMs }, new Map(nodes.map((one, at) => [`n${at}`, one])));
+  const query = { sinceMs: 0, untilMs, stepMs: nodes[0]?.stepMs ?? minuteMs };
+  return mergeHistories('services', query, new Map(nodes.map((one, at) => [`n${at}`, one])), untilMs);
 }
 
 function requestsOf(count: number, headMs: number): RequestSums {
@@ -76,16 +79,50 @@ test('an average is of the time in which the service ran, on one node, on two at
   assert.deepEqual(memoryOf([ran(60), ran(20), idle], [idle, ran(40), ran(60)]), [10, 10]);
 });
 
+/** An instance of `web` that has used half a processor, 100 bytes of memory, and 10 bytes a second of the network for this time. */
+function runOf(instanceId: string, ageS: number, usage?: Usage): InstanceReading {
+  const reading = continueReading(undefined, instanceId, usage ?? { cpuS: ageS / 2, memoryBytes: 100, sentBytes: 10 * ageS });
+  return { service: 'web', instanceId, resources: {}, ageMs: ageS * 1000, ...reading };
+}
+
+/** Returns the CPU, memory and network usage of `web`, from the instances that ran at the ends of consecutive minutes. */
+function averagesOf(...minutes: InstanceReading[][]) {
+  const node = continueReading(undefined, 'node', {});
+  const samples = minutes.map(
+    (runs, at): Sample => ({ atMs: at * minuteMs, node, disks: [], instances: new Map(runs.map((one) => [one.instanceId, one])) }),
+  );
+  const steps = samples.slice(1).map((after, at) => {
+    const load = loadOfMinute(samples[at] ?? after, after);
+    const [, service] = seriesOfMinute({ load, requests: [], restarted: [], routes: new Map(), stacks: new Map([['web', 'shop']]) });
+    return { minutes: 1, running_minutes: 0, ...service?.sums };
+  });
+  const [row] = merge(steps.length * minuteMs, nodeWith(minuteMs, ...steps)).rows;
+  return [row?.cpu_millicores, row?.memory_bytes, row?.network_sent_bytes_per_s];
+}
+
+test('a short job and a crash loop have the averages of the time in which they ran', () => {
+  assert.deepEqual(averagesOf([], [runOf('a', 10)], [runOf('a', 70)], []), [500, 100, 10]);
+  assert.deepEqual(averagesOf([], [runOf('a', 2)]), [500, 100, 10]);
+  assert.deepEqual(averagesOf([runOf('a', 5)], [runOf('b', 30)], [runOf('c', 7)], [runOf('d', 61)]), [500, 100, 10]);
+});
+
+test('the busy start of a replica counts only for its seconds, and a shared network adds no earlier traffic', () => {
+  const starting = { ...runOf('b', 6, { cpuS: 6, memoryBytes: 100, sentBytes: 1e9 }), sharesNetwork: true };
+  assert.deepEqual(averagesOf([runOf('a', 600)], [runOf('a', 660), starting]), [600, 200, 10]);
+});
+
+test('a failed measurement, and the first one of an old instance, lower no average', () => {
+  const minutes = [[], [runOf('a', 600)], [runOf('a', 660)], [runOf('a', 720, {})], [runOf('a', 780)], [runOf('a', 840)]];
+  assert.deepEqual(averagesOf(...minutes), [500, 100, 10]);
+});
+
 test('percentiles come from the requests of all nodes, not from their percentiles', () => {
   const [row] = merge(minuteMs, nodeWith(minuteMs, requestsOf(980, 3)), nodeWith(minuteMs, requestsOf(20, 700))).rows;
   assert.deepEqual([row?.latency_p50_ms, row?.latency_p95_ms, row?.latency_p99_ms], [2.8, 3.9, 720]);
   assert.deepEqual([latencyOf({}, 0.5), latencyOf(requestsOf(1, 1e9), 1), latencyOf(requestsOf(1, 0), 1)], [undefined, 33_000, 1]);
 });
 
-test('a node that has only a coarser resolution sets the step for all', () => {
-  const fine = nodeWith(minuteMs, ...Array.from({ length: 10 }, () => ({ minutes: 1, memory_bytes: 1 })));
-  const { points, step_s: stepS } = merge(10 * minuteMs, fine, nodeWith(10 * minuteMs, { minutes: 10, memory_bytes: 20 }));
-  assert.deepEqual([stepS, points.map((one) => one.memory_bytes)], [600, [3]]);
+test('a longer range has longer steps', () => {
   assert.deepEqual(
     [6, 24, 168, 720].map((hours) => stepFor(hours * hourMs) / minuteMs),
     [1, 10, 60, 60],

@@ -1,13 +1,24 @@
-// The history of usage, restarts and requests: what an agent records each minute, and how the answers of nodes are merged. Pure.
+// The history of usage, restarts and requests: what an agent records each minute, and how the responses of nodes are merged. Pure.
 // Guarantees: a time without a measurement has no value, never zero. All that is recorded is a sum, so that it can be added over nodes and
 // over time; averages and percentiles are computed last.
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { type CountedRequests, latencyOf, requestNames, type Series } from './requests.ts';
-import { amountsIn, type Load, loadNames, type NodeLoad } from './usage.ts';
+import {
+  amountsIn,
+  type Load,
+  loadNames,
+  type NodeLoad,
+  nodeLoadBetween,
+  rateNames,
+  type RunLoad,
+  runsBetween,
+  type Sample,
+  shortestRunMs,
+} from './usage.ts';
 
 export const minuteMs = 60_000;
 export const hourMs = 3_600_000;
-export const historyMs = 30 * dayMs;
+const historyMs = 30 * dayMs;
 
 /** Each minute is added to one step of each resolution. The finest first; each step is a multiple of the previous one. */
 export const resolutions = [
@@ -16,7 +27,7 @@ export const resolutions = [
   { stepMs: hourMs, keptMs: historyMs },
 ] as const;
 
-/** Their sum has one measurement for each of a node's `minutes`, or of the `running_minutes` of a service on that node. */
+/** Their sum has one measurement for each of a node's `minutes`, or of the `running_minutes` of a service on that node, which can be a fraction. */
 export const gaugeNames = [...loadNames, 'disk_used_bytes'] as const;
 export const countNames = ['restarts', ...requestNames] as const;
 export const sumNames = ['minutes', 'running_minutes', ...gaugeNames, ...countNames] as const;
@@ -24,7 +35,7 @@ export type Sums = Partial<Record<(typeof sumNames)[number], number>>;
 
 export interface SeriesSums extends Series {
   sums: Sums;
-  /** In an answer: the starts of the first and the last step with this series. */
+  /** In a response: the starts of the first and the last step with this series. */
   first_ms?: number;
   last_ms?: number;
 }
@@ -36,7 +47,7 @@ export interface HistoryQuery extends Partial<Series> {
   stepMs: number;
 }
 
-/** What a node answers. Its step is longer than the requested one if it no longer has that resolution. */
+/** The response of a node. Its step is longer than the requested one if it no longer has that resolution. */
 export interface NodeHistory {
   stepMs: number;
   /** The node's `minutes` in each step. If the query has a stack or asks for the node, also the sum of the selected series. */
@@ -46,7 +57,7 @@ export interface NodeHistory {
 }
 
 export const mostPoints = 750;
-/** Of one minute, and of an answer. */
+/** Of one minute, and of a response. */
 export const mostSeries = 5000;
 
 export const floorTo = (ms: number, stepMs: number): number => Math.floor(ms / stepMs) * stepMs;
@@ -54,6 +65,14 @@ export const floorTo = (ms: number, stepMs: number): number => Math.floor(ms / s
 /** Returns the finest step that shows a range in a few hundred points. */
 export function stepFor(rangeMs: number): number {
   return resolutions.find(({ stepMs }) => rangeMs / stepMs <= mostPoints / 2)?.stepMs ?? hourMs;
+}
+
+/** Returns the query for the recorded part of a range, which ends before the current minute; undefined if the range is too old. */
+export function queryFor(firstMs: number, lastMs: number, nowMs: number): HistoryQuery | undefined {
+  if (lastMs <= nowMs - historyMs) return undefined;
+  const within = (ms: number): number => Math.round(Math.min(Math.max(ms, nowMs - historyMs, 0), floorTo(nowMs, minuteMs)));
+  const [sinceMs, untilMs] = [within(firstMs), within(lastMs)];
+  return { sinceMs, untilMs, stepMs: stepFor(untilMs - sinceMs) };
 }
 
 /** Adds values to `total`, and returns it. A value that both lack stays absent. */
@@ -74,10 +93,18 @@ export function addSeries(totals: Map<string, SeriesSums>, more: SeriesSums): vo
 /** Limits the size of a row. */
 const longestRoute = 150;
 
+type MinuteLoad = Load & Pick<NodeLoad, 'disks'> & { runs: readonly RunLoad[] };
+
+/** Returns the usage between the samples at the start and the end of a minute; undefined if they are the same. */
+export function loadOfMinute(before: Sample, after: Sample): MinuteLoad | undefined {
+  if (after.atMs <= before.atMs) return undefined;
+  return { ...amountsIn(nodeLoadBetween(before, after, {}), loadNames), disks: after.disks, runs: runsBetween(before, after) };
+}
+
 /** What an agent has observed in one minute. */
 export interface Minute {
   /** Absent if the agent stops before the minute is over. */
-  load?: NodeLoad;
+  load?: MinuteLoad | undefined;
   /** The stacks of the node's services; empty for none. */
   stacks: ReadonlyMap<string, string>;
   /** One for each restart. */
@@ -94,15 +121,24 @@ export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Mi
   if (load) add('', { ...load, minutes: 1 });
   for (const disk of load?.disks ?? []) add('', { disk_used_bytes: disk.used_bytes });
   // A service that has left since the measurement has no known stack.
-  const instances = load?.instances.filter((one) => stacks.has(one.service)) ?? [];
-  for (const one of instances) add(one.service, amountsIn(one, loadNames));
-  for (const service of new Set(instances.map((one) => one.service))) add(service, { running_minutes: 1, restarts: 0 });
+  const services = Map.groupBy(load?.runs.filter((one) => stacks.has(one.service)) ?? [], (one) => one.service);
+  for (const [service, runs] of services) {
+    // All of them ran at the end of the minute.
+    const minutes = Math.max(...runs.map(({ share }) => share));
+    add(service, { running_minutes: minutes, restarts: 0 });
+    // A new replica has probably replaced one whose memory was not measured.
+    for (const one of runs) add(service, { ...scaled(one, rateNames, one.share), ...scaled(one, ['memory_bytes'], minutes) });
+  }
   for (const one of restarted) addSeries(totals, { ...one, sums: { restarts: 1 } });
   for (const one of requests) {
     const route = routes.get(one.route);
     addSeries(totals, { ...one, route: route?.service === one.service ? (route.host + route.path).slice(0, longestRoute) : '' });
   }
   return [...totals.values()];
+}
+
+function scaled(load: Load, names: readonly (keyof Load)[], factor: number): Load {
+  return Object.fromEntries(Object.entries(amountsIn(load, names)).map(([name, amount]) => [name, amount * factor]));
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -167,7 +203,7 @@ function figuresOf(sums: Sums, minutes: number): Figures {
     if (latency !== undefined) figures[`latency_p${percent}_ms`] = latency;
   }
   if (minutes < 1) return figures;
-  const runningMinutes = Math.max(1, Math.min(sums.running_minutes ?? minutes, minutes));
+  const runningMinutes = Math.max(shortestRunMs / minuteMs, Math.min(sums.running_minutes ?? minutes, minutes));
   for (const name of gaugeNames) if (sums[name] !== undefined) figures[name] = Math.round(sums[name] / runningMinutes);
   return requests === undefined ? figures : { ...figures, requests_per_s: Number((requests / minutes / 60).toPrecision(3)) };
 }
@@ -184,19 +220,29 @@ export interface PastRow extends Figures {
 
 /** `points`: one for each step, at its start. `rows`: the busiest first. */
 export interface MergedHistory {
+  /** The range of the figures: the requested one, widened to whole steps, without the current minute and what is older than 30 days. */
+  since: string;
+  until: string;
   step_s: number;
   points: ({ at: string } & Figures)[];
   rows: PastRow[];
 }
 
-/** Merges the answers to a query, by node. */
-export function mergeHistories(subject: HistorySubject, query: HistoryQuery, answers: ReadonlyMap<string, NodeHistory>): MergedHistory {
+/** Merges the responses to a query, by node. All must have the step of the query: a longer step covers a wider range. */
+export function mergeHistories(
+  subject: HistorySubject,
+  query: HistoryQuery,
+  answers: ReadonlyMap<string, NodeHistory>,
+  nowMs: number,
+): MergedHistory {
+  const { stepMs } = query;
+  const sinceMs = floorTo(query.sinceMs, stepMs);
+  const untilMs = Math.min(Math.ceil(query.untilMs / stepMs) * stepMs, floorTo(nowMs, minuteMs));
   const histories = [...answers.values()];
-  const stepMs = Math.max(query.stepMs, ...histories.map((one) => one.stepMs));
   const nodes = histories.map(({ points }) => Map.groupBy(points, (one) => floorTo(one.atMs, stepMs)));
   const callers = histories.map(({ points }) => points.some(({ sums }) => sums.requests !== undefined));
   const steps: Step[] = [];
-  for (let atMs = floorTo(query.sinceMs, stepMs); atMs < query.untilMs; atMs += stepMs) {
+  for (let atMs = sinceMs; atMs < untilMs; atMs += stepMs) {
     const ofNodes = nodes.map((node) => totalOf(node.get(atMs) ?? []));
     // Not their sum: the nodes measure at the same time.
     const minutes = Math.min(Math.max(0, ...ofNodes.map((one) => one.minutes ?? 0)), stepMs / minuteMs);
@@ -207,7 +253,8 @@ export function mergeHistories(subject: HistorySubject, query: HistoryQuery, ans
   const points = steps.map(({ atMs, minutes, sums }) => ({ at: timestamp(atMs), ...figuresOf(sums, minutes) }));
   const busiest = (a: Figures, b: Figures): number =>
     (b.cpu_millicores ?? -1) - (a.cpu_millicores ?? -1) || (b.requests ?? 0) - (a.requests ?? 0);
-  return { step_s: stepMs / 1000, points, rows: rowsOf(subject, answers, steps).sort(busiest) };
+  const rows = rowsOf(subject, answers, steps).sort(busiest);
+  return { since: timestamp(sinceMs), until: timestamp(untilMs), step_s: stepMs / 1000, points, rows };
 }
 
 /** One step of all nodes. */

@@ -24,6 +24,10 @@ export interface InstanceReading extends Reading {
   service: string;
   instanceId: string;
   resources: Resources;
+  /** The time since the start of its run. */
+  ageMs?: number;
+  /** It uses the network of another container, whose counters began before this run. */
+  sharesNetwork?: boolean;
 }
 
 /** The usage of a node at one moment. */
@@ -59,7 +63,8 @@ type Rate = keyof typeof rates;
 /** Memory now, and the average of the last seconds. */
 export type Load = Partial<Record<Rate | 'memory_bytes', number>>;
 
-export const loadNames = [...(Object.keys(rates) as Rate[]), 'memory_bytes'] as const;
+export const rateNames = Object.keys(rates) as Rate[];
+export const loadNames = [...rateNames, 'memory_bytes'] as const;
 
 /** The usage of one instance between two samples. */
 export interface InstanceLoad extends Load {
@@ -82,7 +87,7 @@ function loadBetween(before: Reading | undefined, after: Reading, elapsedMs: num
   const { memoryBytes } = after.usage;
   const load: Load = memoryBytes === undefined ? {} : { memory_bytes: memoryBytes };
   if (before?.run !== after.run || elapsedMs <= 0) return load;
-  for (const name of Object.keys(rates) as Rate[]) {
+  for (const name of rateNames) {
     const [counter, factor] = rates[name];
     const used = (after.usage[counter] ?? Number.NaN) - (before.usage[counter] ?? Number.NaN);
     if (used >= 0) load[name] = Math.round((used * factor * 1000) / elapsedMs);
@@ -100,6 +105,35 @@ export function nodeLoadBetween(before: Sample, after: Sample, resources: Resour
     ...loadBetween(before.instances.get(name), one, elapsedMs),
   }));
   return { ...loadBetween(before.node, after.node, elapsedMs), resources, disks: after.disks, instances };
+}
+
+/** Limits the rates of a run that has just begun, as its start time is not exact. */
+export const shortestRunMs = 1000;
+
+/** The usage of an instance while it ran. */
+export interface RunLoad extends Load {
+  service: string;
+  /** The part of the time between two samples in which it ran, up to 1. */
+  share: number;
+}
+
+/**
+ * Returns the usage of each instance of the later sample; for a run that began after the earlier one, since its start. Leaves out an
+ * instance that could not be measured, so that it lowers no average.
+ */
+export function runsBetween(before: Sample, after: Sample): RunLoad[] {
+  const elapsedMs = after.atMs - before.atMs;
+  return [...after.instances].flatMap(([name, one]) => {
+    const earlier = before.instances.get(name);
+    const ageMs = Math.max(one.ageMs ?? Infinity, shortestRunMs);
+    // Twice the time: the agent may have seen the start only after the earlier sample.
+    const isNew = earlier?.run !== one.run && ageMs < 2 * elapsedMs;
+    const network = one.sharesNetwork ? {} : { receivedBytes: 0, sentBytes: 0 };
+    const start = { ...one, usage: { cpuS: 0, readBytes: 0, writtenBytes: 0, ...network } };
+    const load = isNew ? loadBetween(start, one, ageMs) : loadBetween(earlier, one, elapsedMs);
+    const isMeasured = (one.usage.cpuS === undefined ? load.memory_bytes : load.cpu_millicores) !== undefined;
+    return isMeasured ? [{ ...load, service: one.service, share: isNew ? Math.min(1, ageMs / elapsedMs) : 1 }] : [];
+  });
 }
 
 type Fields = Readonly<Record<string, unknown>>;

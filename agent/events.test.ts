@@ -92,3 +92,32 @@ test('a restarted agent reports what it adopted, and writes no events to a forei
     await bed.clock.advance(120_000);
     assert.deepEqual(await events(bed), before);
   }));
+
+test('a reboot is an event of the node and of its services, even if the first agent after it never reached the store', () =>
+  withBed(async (bed) => {
+    await bed.cluster('node-1');
+    const first = bed.run();
+    await bed.assign('web-0');
+    await bed.untilState('web-0', 'ready');
+    first.life.end();
+    bed.host.reboot();
+    const offline = bed.run();
+    offline.client.setPartition('refused');
+    await bed.clock.advance(20_000);
+    offline.life.end();
+    const third = bed.run();
+    assert.match((await reported(bed, 'rebooted')).message, /rebooted unexpectedly/);
+    assert.equal((await reported(bed, 'node_rebooted')).service, 'web');
+
+    third.life.end();
+    const restarted = bed.run();
+    await bed.clock.advance(20_000);
+    assert.equal((await reported(bed, 'rebooted')).count, 1, 'a restart of the agent is no reboot');
+
+    void restarted.agent.shutDown();
+    await bed.clock.advance(1000);
+    restarted.life.end();
+    bed.host.reboot();
+    bed.run();
+    assert.equal((await reported(bed, 'rebooted', 2)).message, 'the machine has rebooted');
+  }));

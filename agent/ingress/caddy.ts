@@ -48,10 +48,14 @@ export function createCaddyAdmin(admin: string): CaddyAdmin {
       return await send(target, method, path, body);
     } catch (cause) {
       seen = undefined;
-      throw new PhotonError('caddy_unreachable', `Caddy's admin API does not answer: ${asPhotonError(cause).message}`, {
-        where: admin,
-        cause,
-      });
+      throw new PhotonError(
+        'caddy_unreachable',
+        `the reverse proxy (Caddy) does not respond at its admin API: ${asPhotonError(cause).message}`,
+        {
+          where: admin,
+          cause,
+        },
+      );
     }
   };
   const refused = (what: string, { status, text }: Answer): PhotonError =>

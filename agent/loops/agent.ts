@@ -17,6 +17,7 @@ import { CallReports } from '#agent/network/sidecars/call-reports.ts';
 import { RefusalReports } from '#agent/network/sidecars/handshake-refusals.ts';
 import { adminSocket } from '#agent/network/sidecars/sidecar.ts';
 import { watchSubsets } from '#agent/network/sidecars/subset-watch.ts';
+import { BootEvents } from '#agent/reboots/boot-events.ts';
 import { deletionKnownAfterMs } from '#agent/store/desired.ts';
 import { MachineWatch } from './machine-watch.ts';
 import { PassEvents } from './pass-events.ts';
@@ -189,6 +190,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.reports,
     secretCache,
     named.saved,
+    new BootEvents(common, named.events),
     hooks,
     interfaces.forwarder,
     cleaner,

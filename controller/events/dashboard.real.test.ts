@@ -8,7 +8,7 @@ import { startDashboard } from '#e2e/harness/dashboard.ts';
 import { keyOf, leaderKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { gapEvent } from '#plan/explain/past-events.ts';
+import { deploymentEvents, gapEvent, markEvent } from '#plan/explain/past-events.ts';
 import { getRecord } from '#store/read.ts';
 
 const { api, logIn } = await startDashboard();
@@ -61,7 +61,7 @@ before(async () => {
 const region = (name: string) => page.getByRole('region', { name, exact: true });
 
 test('the overview leads from a crash of last night to its cause and logs, without routine events or internal jobs', async () => {
-  await region('Recent changes').getByText('number 4 by anna').waitFor();
+  await region('Recent changes').getByText('deployment 4 by anna').waitFor();
   await region('Services').getByRole('link', { name: 'shop-api' }).waitFor();
   assert.doesNotMatch(await page.getByRole('main').innerText(), /no longer holds|shop-create-db/);
   await region('Recent changes').getByRole('link', { name: 'shop-api' }).click();
@@ -79,6 +79,25 @@ test('the overview leads from a crash of last night to its cause and logs, witho
   const asked = page.waitForRequest(`**${operationPath('readLogs')}`);
   await page.goto(`${api.url()}/advice?command=photoncloud-ctl+logs+node/n1`);
   assert.match((await asked).postData() ?? '', /"subjects":\["node\/n1"\]/);
+});
+
+test('recent changes show a whole crash loop, a reboot, and a deployment that did not finish', async () => {
+  const crashes = [3, 2].map((hours) => {
+    const at = timestamp(Date.now() - hours * 3_600_000);
+    const crash = { ...explain('crashed', { problem: 'the app exited with code 3' }), count: 107, first_at: at, last_at: at };
+    return { kind: 'instance', id: `docs-${hours}`, service: 'docs', ...crash, mark: 'crash' } as const;
+  });
+  const reboot = markEvent({ kind: 'node', id: 'n1', ...explain('rebooted', { how: 'unexpected' }), ...times }, 'n1', undefined);
+  const killed = { number: 2, created_at: night, created_by: 'bob', origin: { type: 'edit' }, state: 'writing' } as const;
+  const events = [...crashes, reboot, ...deploymentEvents({ stack: 'wiki', deployments: [killed] }, Date.now())];
+  await api.eventLog.add(events.map((event) => ({ key: event.id, event })));
+  await page.goto(api.url());
+  for (const hasText of [
+    /^Crash docs 214 times since .*: the app exited with code 3/,
+    'Reboot Node n1 the machine has rebooted unexpectedly',
+    'Failed deployment wiki deployment 2 by bob (from an edit) did not finish',
+  ])
+    await region('Recent changes').getByRole('listitem').filter({ hasText }).waitFor();
 });
 
 test('the API shows a viewer of another stack none of it', async () => {

@@ -7,15 +7,17 @@ import { clusterPrefix, keyOf, leaderKey, parseKey, prefixOf } from '#model/core
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
+import type { SourcedEvent } from '#plan/explain/past-entries.ts';
 import { deploymentEvents, eventOfAct, gapEvent, type ListedEvent, markEvent, storeOutage } from '#plan/explain/past-events.ts';
 import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
+import { isWriting } from '#plan/stacks/deployments.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { ClusterPorts, KeyValue, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import { factsOf, parseOnce } from '#controller/alerts/problem-facts.ts';
-import type { EventLog, SourcedEvent } from './event-log.ts';
+import type { EventLog } from './event-log.ts';
 
 export interface CopierOptions extends ClusterPorts {
   eventLog: EventLog;
@@ -130,17 +132,23 @@ export class EventCopier {
     return stack === undefined ? event : { ...event, stack };
   }
 
-  #eventsOf(kv: KeyValue): SourcedEvent[] {
+  #eventsOf(kv: KeyValue, nowMs: number): SourcedEvent[] {
     const [event, stack] = [this.#record('event', kv), this.#record('stack', kv)];
-    if (stack) return deploymentEvents(stack).map((one) => ({ key: `${kv.key}/${one.first_at}`, event: one }));
+    if (stack) return deploymentEvents(stack, nowMs).map((one) => ({ key: `${kv.key}/${one.first_at}`, event: one }));
     const node = parseKey(this.#options.clusterId, kv.key)?.ids['node_id'];
-    return event ? [{ key: kv.key, node, event: this.#withStack(markEvent(event, node), kv) }] : [];
+    if (!event) return [];
+    const { service } = event.service === undefined ? {} : this.#find(event.service, kv);
+    return [{ key: kv.key, node, event: this.#withStack(markEvent(event, node, service), kv) }];
   }
 
   async #copyEvents(): Promise<void> {
-    const taken = [...this.#pending.values()];
-    await this.#options.eventLog.add(taken.flatMap((kv) => this.#eventsOf(kv)));
-    for (const kv of taken) if (this.#pending.get(kv.key) === kv) this.#pending.delete(kv.key);
+    const [taken, nowMs] = [[...this.#pending.values()], this.#options.clock.now()];
+    await this.#options.eventLog.add(taken.flatMap((kv) => this.#eventsOf(kv, nowMs)));
+    for (const kv of taken) {
+      // The record of a deployment that was killed does not change again.
+      const isUnderWay = this.#record('stack', kv)?.deployments?.some((one) => isWriting(one, nowMs));
+      if (!isUnderWay && this.#pending.get(kv.key) === kv) this.#pending.delete(kv.key);
+    }
   }
 
   /** Reads the new audit records of each chain. */

@@ -132,6 +132,10 @@ test('notable events name the authors of deployments and of changes, and show a 
   const deployments = [{ number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] }];
   await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
   await report('shop-web', 'caddy_unreachable_over');
+  await report('', 'agent_started', { kind: 'node', id: 'node-1', service: undefined });
+  const times = { count: 1, first_at: now(), last_at: now() };
+  const oneOff = { kind: 'job-run', id: 'web-run-1.a', service: 'web-run-1', reason: 'run_failed', message: 'exit code 1', ...times };
+  await putAs(context, keyOf('demo', 'event', oneOff.kind, oneOff.id, oneOff.reason), oneOff);
   await commitAudited(context, { writes: [{ key: 'other', value: '1', expect: 0 }] }, [
     { action: 'record_updated', subject: 'service/shop-web', changed: { changes: [{ path: '$.run.image' }] } },
     { action: 'record_updated', subject: 'service/blog-web', changed: { changes: [{ path: '$.replicas' }] } },
@@ -143,11 +147,39 @@ test('notable events name the authors of deployments and of changes, and show a 
   const notable = async (subject?: string) =>
     (await list({ notable: true, subject })).map(({ id, mark, message }) => `${mark} ${id}: ${message}`);
   assert.deepEqual(await notable(), [
-    'deployment shop: number 4 by anna@ops-1, from commit aaaaaaa',
-    'change blog-web: updated by anna@ops-1: replicas',
+    'deployment shop: deployment 4 by anna@ops-1 (from commit aaaaaaa) was applied',
+    'change blog-web: updated by anna@ops-1: number of instances',
     'change bob: invited by anna@ops-1',
   ]);
-  assert.deepEqual(await notable('service/shop-web'), ['deployment shop-web: updated by anna@ops-1: run.image']);
+  assert.deepEqual(await notable('service/shop-web'), ['deployment shop-web: updated by anna@ops-1: image']);
+});
+
+test('a deployment is listed once, with its latest outcome, even if its command was killed', async (t) => {
+  const { clock, context, list, now, run, until } = await bed(t);
+  const deployment = { number: 1, created_at: now(), created_by: 'anna', origin: { type: 'files' } };
+  const write = (state: string) =>
+    putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments: [{ ...deployment, state }] });
+  const listed = async () => (await list()).map(({ count, mark, reason }) => `${reason} ${mark} ${count}`);
+  await run(async () => {
+    await write('writing');
+    await clock.advance(1000);
+    assert.deepEqual(await listed(), []);
+    await until('the end of its claim', async () => (await listed()).length > 0);
+  });
+  assert.deepEqual(await listed(), ['deployment_incomplete failed_deployment 1']);
+  await run(() => write('written'));
+  assert.deepEqual(await listed(), ['deployed deployment 1']);
+  await run(() => write('failed'));
+  assert.deepEqual(await listed(), ['deployment_failed failed_deployment 1']);
+});
+
+test('a reboot is notable once for the cluster, and for each stack on the machine, but not if another node reports it', async (t) => {
+  const { list, report, run } = await bed(t);
+  await report('', 'rebooted', { kind: 'node', id: 'node-1', service: undefined });
+  await report('', 'rebooted', { kind: 'node', id: 'node-2', service: undefined });
+  await run(() => report('shop-web', 'node_rebooted'));
+  assert.deepEqual(brief(await list({ notable: true })), ['node-1 rebooted reboot']);
+  assert.deepEqual(brief(await list({ notable: true, subject: 'stack/shop' }, ['shop'])), ['shop-web-0-aaaaaa node_rebooted reboot']);
 });
 
 test('a problem has a beginning and an end, also across a restart', async (t) => {
@@ -168,21 +200,31 @@ test('a problem has a beginning and an end, also across a restart', async (t) =>
   assert.deepEqual(await problems(['blog']), []);
 });
 
-test('a problem that flaps is one entry with its worst state, and a later one is another', async (t) => {
-  const { clock, context, eventLog } = await bed(t);
-  const problem = (severity: ClusterProblem['severity'], reason: string) => [
-    { subject: 'service/web', severity, reason, message: reason, advice: '' },
+test('each cause of a problem is an entry with its own times and its worst state, even if it flaps', async (t) => {
+  const { clock, context, eventLog, now } = await bed(t);
+  const since = now();
+  const problem = (severity: ClusterProblem['severity'], reason: string, details = {}) => [
+    { subject: 'service/web', severity, since, reason, details, message: Object.values(details).join(), advice: '' },
   ];
-  for (const found of [problem('warning', 'probe_failed'), problem('critical', 'exited'), [], problem('warning', 'starting'), []]) {
+  const pull = (text: string) => problem('warning', 'image_missing', { problem: text });
+  const exit = (severity: ClusterProblem['severity'], code: number) => problem(severity, 'exited', { exit_code: code });
+  const night = [pull('no tag at 00:00'), pull('no tag at 00:01'), pull('no login'), exit('warning', 1), exit('critical', 1), []];
+  for (const found of [...night, exit('warning', 1), exit('critical', 139), []]) {
     await eventLog.setProblems(found);
     await clock.advance(minuteMs);
   }
   await clock.advance(hourMs);
-  await eventLog.setProblems(problem('warning', 'unhealthy'));
+  await eventLog.setProblems(exit('warning', 1).map(({ since: _since, ...one }) => one));
   const found = await ops.listPastProblems(context, { subject: 'web' });
   assert.deepEqual(
-    found.map((one) => `${one.reason} ${one.since.slice(11, 16)}-${one.ended_at?.slice(11, 16)}`),
-    ['exited 00:00-00:04', 'unhealthy 01:05-undefined'],
+    found.map((one) => `${one.since.slice(11, 16)}-${one.ended_at?.slice(11, 16)} ${one.severity} ${one.reason}: ${one.message}`),
+    [
+      '00:00-00:02 warning image_missing: no tag at 00:00',
+      '00:02-00:03 warning image_missing: no login',
+      '00:03-00:07 critical exited: 1',
+      '00:07-00:08 critical exited: 139',
+      '01:09-undefined warning exited: 1',
+    ],
   );
 });
 
@@ -245,15 +287,19 @@ test('a stack that reuses the name of a service gets nothing of the earlier serv
   assert.deepEqual(brief(await list({}, ['shop-eu'])), ['shop-eu-web changed_by deployment']);
 });
 
-test('a grouped list has only the latest crash of a loop, so that older events fit into its limit', async (t) => {
+test('a grouped list has a crash loop once, with the count and the start of all its crashes', async (t) => {
   const { clock, list, report, run } = await bed(t);
-  await report('blog-web', 'crashed');
-  for (const slot of [0, 1, 2]) {
-    await clock.advance(minuteMs);
-    await report('shop-web', 'crashed', { id: `shop-web-${slot}-aaaaaa` });
+  await run(() => report('blog-web', 'crashed'));
+  for (const slot of [0, 0, 2, 1]) {
+    await clock.advance(hourMs);
+    await run(() => report('shop-web', 'crashed', { id: `shop-web-${slot}-aaaaaa`, count: 50 }));
   }
-  await run();
-  assert.deepEqual(brief(await list({ grouped: true, limit: 2 })), ['blog-web-0-aaaaaa crashed crash', 'shop-web-2-aaaaaa crashed crash']);
+  const grouped = async (since: string) =>
+    (await list({ grouped: true, limit: 2, since })).map(
+      ({ count, first_at: first, id, last_at: last }) => `${id} ${count} ${first.slice(11, 16)}-${last.slice(11, 16)}`,
+    );
+  assert.deepEqual(await grouped('1d'), ['blog-web-0-aaaaaa 1 00:00-00:00', 'shop-web-1-aaaaaa 200 01:00-04:00']);
+  assert.deepEqual(await grouped('90m'), ['shop-web-1-aaaaaa 100 03:00-04:00']);
 });
 
 test('an absence that outlasts the events of the store is a gap for every reader, and entries end after 30 days', async (t) => {

@@ -3,29 +3,30 @@
 // again changes nothing. No entry is in the future. Writes block the event loop only in small steps. While they fail, readers get a gap.
 // Callers must: call `close`.
 import type { DatabaseSync } from 'node:sqlite';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { timestamp } from '#model/core/time.ts';
+import {
+  diffProblems,
+  type EntryWrite,
+  type EventEntry,
+  openMs,
+  type PastEntry,
+  planEvent,
+  planProblem,
+  type ProblemEntry,
+  type SourcedEvent,
+  subjectKeyOf,
+} from '#plan/explain/past-entries.ts';
 import { gapEvent, keptMs, type ListedEvent, type PastProblem, type PastQuery, planTrim, type Share } from '#plan/explain/past-events.ts';
-import { incidentKeyOf } from '#plan/explain/problems/alerts.ts';
-import { type ClusterProblem, recordOfSubject } from '#plan/explain/problems/problem.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import { SqliteFile } from '#platform/system/sqlite.ts';
-
-/** An event with its origin. `key`: the same for its repetitions. `node`: the one that has reported it. */
-export interface SourcedEvent {
-  key: string;
-  node?: string | undefined;
-  event: ListedEvent;
-}
 
 interface EventLogOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'> {
   path: string;
   mostBytes?: number;
 }
 
-/**
- * `rank`: 0 is routine, 1 notable for its subject, 2 notable. `topic`: the same for a whole crash loop. `total`, `began` and `stamp`: count
- * and times of the event in the store.
- */
+/** The columns are the fields of `EventEntry`, with its `value` as `json`. */
 const schema = `
   CREATE TABLE IF NOT EXISTS entries (
     is_problem, key, writer, owner, stack, service, kind, id, rank, topic, first_ms, last_ms, total, began, stamp, bytes, json);
@@ -35,15 +36,12 @@ const schema = `
   CREATE INDEX IF NOT EXISTS by_share ON entries (writer, owner, rank, last_ms, bytes);
   CREATE TABLE IF NOT EXISTS positions (name PRIMARY KEY, position)`;
 
-type Row = Record<'rowid' | 'first_ms' | 'last_ms' | 'total', number> & Record<'key' | 'began' | 'stamp' | 'json', string>;
+interface Row {
+  rowid: number;
+}
 
-/** `last_ms` of a problem that still holds. */
-const openMs = Number.MAX_SAFE_INTEGER;
-/** The repetitions of an event within this time share an entry. */
-const repeatMs = 15 * 60_000;
-/** A problem that returns within this time is the same one. */
-const relapseMs = 5 * 60_000;
-const longestDetails = 2000;
+type Found = Record<'first_ms' | 'last_ms' | 'count', number> & { json: string };
+
 /** A step fits into the room that `#write` leaves. */
 const rowsPerStep = 200;
 
@@ -61,7 +59,11 @@ export class EventLog {
   /** Returns the newest events that match, newest last. Gaps match every subject and reader. */
   events(query: PastQuery): ListedEvent[] {
     const { clock, clusterId } = this.#options;
-    const events = this.#select(0, query).map(({ json }) => JSON.parse(json) as ListedEvent);
+    const events = this.#select(0, query).map(({ count, first_ms: firstMs, json }) => ({
+      ...(JSON.parse(json) as ListedEvent),
+      first_at: timestamp(firstMs),
+      count: Math.min(count, Number.MAX_SAFE_INTEGER),
+    }));
     if (this.#failedMs !== undefined && this.#failedMs <= query.untilMs) events.push(gapEvent(clusterId, this.#failedMs, clock.now()));
     return events.slice(-query.limit);
   }
@@ -75,18 +77,23 @@ export class EventLog {
     }));
   }
 
-  #select(isProblem: number, { grouped, limit, notable, sinceMs, stacks, subject, untilMs }: PastQuery): Row[] {
-    // With max(), SQLite takes the other columns from the latest row of a group.
-    const matches = `SELECT rowid AS found, ${grouped ? 'max(last_ms)' : 'last_ms'} AS ended FROM entries
+  #select(isProblem: number, { grouped, limit, notable, sinceMs, stacks, subject, untilMs }: PastQuery): Found[] {
+    const matches = `FROM entries
       WHERE is_problem = :isProblem AND last_ms >= :sinceMs AND first_ms <= :untilMs AND rank >= :rank AND (kind = 'gap' OR
         (:stacks IS NULL OR stack IN (SELECT value FROM json_each(:stacks))) AND
         (:id IS NULL OR id = :id AND (kind = :kind OR :kind IS NULL AND kind IN ('instance', 'node'))
-          OR service = :id AND coalesce(:kind, 'service') = 'service' OR stack = :id AND :kind = 'stack'))
-      ${grouped ? 'GROUP BY topic' : ''} ORDER BY ended DESC, first_ms DESC, rowid DESC LIMIT :limit`;
-    const sql = `SELECT first_ms, last_ms, json FROM (${matches}) JOIN entries ON entries.rowid = found ORDER BY ended, first_ms, found`;
+          OR service = :id AND coalesce(:kind, 'service') = 'service' OR stack = :id AND :kind = 'stack'))`;
+    const each = `SELECT rowid AS found, first_ms AS start, last_ms AS ended, NULL AS repeats ${matches}`;
+    // Unlike sum(), total() does not fail for the counts of a hostile node.
+    const groups = `SELECT * FROM (SELECT rowid AS found, min(first_ms) OVER topics AS start, last_ms AS ended,
+        total(json ->> 'count') OVER topics AS repeats, row_number() OVER (topics ORDER BY last_ms DESC, rowid DESC) AS place
+      ${matches} WINDOW topics AS (PARTITION BY topic)) WHERE place = 1`;
+    const sql = `SELECT start AS first_ms, last_ms, coalesce(repeats, json ->> 'count') AS count, json
+      FROM (${grouped ? groups : each} ORDER BY ended DESC, start DESC, found DESC LIMIT :limit)
+      JOIN entries ON entries.rowid = found ORDER BY ended, start, found`;
     const rank = notable ? (subject ? 1 : 2) : 0;
     const about = { kind: subject?.kind ?? null, id: subject?.id ?? null, stacks: stacks ? JSON.stringify(stacks) : null };
-    return this.#file.read((db) => db.prepare(sql).all({ isProblem, sinceMs, untilMs, rank, limit, ...about }) as Row[]);
+    return this.#file.read((db) => db.prepare(sql).all({ isProblem, sinceMs, untilMs, rank, limit, ...about }) as Found[]);
   }
 
   #all<T>(sql: string, ...values: (string | number)[]): T[] {
@@ -106,25 +113,26 @@ export class EventLog {
 
   /** Adds events, and then saves how far their sources have been read. Rejects with SQLite's errors. */
   async add(events: readonly SourcedEvent[], positions: Record<string, number> = {}): Promise<void> {
-    await this.#write(events, (db, one) => addEvent(db, one, this.#options.clock.now()));
+    await this.#write(events, (db, one) => {
+      const last = lastOf<EventEntry>(db, one.key);
+      const write = planEvent(one, last, this.#options.clock.now());
+      if (write) save(db, 0, write, last);
+    });
     await this.#write(Object.entries(positions), (db, saved) => db.prepare('REPLACE INTO positions VALUES (?, ?)').run(...saved));
   }
 
   /** Begins the problems that are new, and ends the absent ones unless the list is partial. `problems`: the most severe first. */
   async setProblems(problems: readonly ClusterProblem[], { isPartial = false } = {}): Promise<void> {
     const nowMs = this.#options.clock.now();
-    const incidents = Map.groupBy(problems, (one) => `${one.stack ?? ''} ${incidentKeyOf(one)}`);
     const sql = "SELECT key, rowid, json ->> 'severity' AS severity FROM entries WHERE is_problem = 1 AND last_ms = ?";
-    const open = this.#all<Row & { severity: string }>(sql, openMs);
-    const severities = new Map(open.map(({ key, severity }) => [key, severity]));
-    const ended = isPartial ? [] : open.filter(({ key }) => !incidents.has(key));
-    const changed = [...incidents].flatMap(([key, [worst]]) =>
-      worst && severities.get(key) !== 'critical' && severities.get(key) !== worst.severity ? { key, worst } : [],
-    );
-    await this.#write(ended, (db, { rowid }) =>
+    const { changed, ended } = diffProblems(problems, this.#all<Row & { key: string; severity: ClusterProblem['severity'] }>(sql, openMs));
+    await this.#write(isPartial ? [] : ended, (db, { rowid }) =>
       db.prepare('UPDATE entries SET last_ms = max(first_ms, ?) WHERE rowid = ?').run(nowMs, rowid),
     );
-    await this.#write(changed, (db, { key, worst }) => addProblem(db, key, worst, nowMs));
+    await this.#write(changed, (db, one) => {
+      const last = lastOf<ProblemEntry>(db, one.key);
+      save(db, 1, planProblem(one, { last, endedMs: lastEndOf(db, subjectKeyOf(one.problem)) }, nowMs), last);
+    });
   }
 
   /** Deletes what ended more than 30 days ago. */
@@ -175,50 +183,22 @@ function remove(db: DatabaseSync, { rowid }: Row): void {
   db.prepare('DELETE FROM entries WHERE rowid = ?').run(rowid);
 }
 
-function lastOf(db: DatabaseSync, key: string): Row | undefined {
-  return db.prepare('SELECT rowid, * FROM entries WHERE key = ? ORDER BY rowid DESC LIMIT 1').get(key) as Row | undefined;
+function lastOf<E extends PastEntry<unknown>>(db: DatabaseSync, key: string): (E & Row) | undefined {
+  const row = db.prepare('SELECT rowid, * FROM entries WHERE key = ? ORDER BY rowid DESC LIMIT 1').get(key);
+  return row && ({ ...row, value: JSON.parse(String(row['json'])) as unknown } as E & Row);
 }
 
-/** Adds an entry, or replaces `previous`. */
-function save(db: DatabaseSync, entry: Record<string, string | number | null>, json: string, previous: Row | false): void {
-  if (previous) remove(db, previous);
-  const row = { ...entry, json, bytes: json.length };
+/** Returns the latest end of the entries whose keys begin with a prefix, or 0. */
+function lastEndOf(db: DatabaseSync, prefix: string): number {
+  const sql = "SELECT max(+last_ms) AS ended FROM entries WHERE key BETWEEN :prefix AND :prefix || '~' AND +last_ms < :openMs";
+  return Number(db.prepare(sql).get({ prefix, openMs })?.['ended'] ?? 0);
+}
+
+function save(db: DatabaseSync, isProblem: number, write: EntryWrite<PastEntry<unknown>>, last: Row | undefined): void {
+  if (write.replaces && last) remove(db, last);
+  const { value, ...columns } = write.entry;
+  const json = JSON.stringify(value);
+  const row = { is_problem: isProblem, ...columns, json, bytes: json.length };
   const names = Object.keys(row);
   db.prepare(`INSERT INTO entries (${names.join()}) VALUES (:${names.join(', :')})`).run(row);
-}
-
-/** The store counts all occurrences of an event. An entry gets those since the previous entry. */
-function addEvent(db: DatabaseSync, { event: { details, ...event }, key, node }: SourcedEvent, nowMs: number): void {
-  const { count: total, first_at: began, id, kind, last_at: stamp, mark, reason, stack = null } = event;
-  const last = lastOf(db, key);
-  const [beganMs = 0, lastMs = 0] = [began, stamp].map((at) => {
-    const ms = Math.min(nowMs, parseTimestamp(at) ?? nowMs);
-    // The store keeps a node's events for hours, so its clock is wrong.
-    return node !== undefined && ms < nowMs - keptMs ? nowMs : ms;
-  });
-  if ((last?.total === total && last.stamp === stamp) || lastMs < nowMs - keptMs) return;
-  const isContinued = last?.began === began && total > last.total;
-  const isMerged = last !== undefined && lastMs >= last.last_ms && lastMs - last.first_ms < repeatMs;
-  const firstMs = isMerged ? last.first_ms : isContinued ? lastMs : Math.min(beganMs, lastMs);
-  const count = total - (isContinued ? last.total : 0) + (isMerged ? (JSON.parse(last.json) as ListedEvent).count : 0);
-  const kept = details && JSON.stringify(details).length <= longestDetails ? { details } : {};
-  const json = JSON.stringify({ ...event, ...kept, count, first_at: timestamp(firstMs), last_at: timestamp(lastMs) });
-  const service = kind === 'service' ? id : (event.service ?? null);
-  const about = { writer: node ?? '', owner: stack ?? service ?? '', stack, service, kind: mark === 'gap' ? mark : kind, id };
-  const rank = mark ? (event.is_detail ? 1 : 2) : 0;
-  const topic = mark === 'crash' || mark === 'failure' ? `${service ?? id} ${reason}` : key;
-  save(db, { is_problem: 0, key, ...about, rank, topic, first_ms: firstMs, last_ms: lastMs, total, began, stamp }, json, isMerged && last);
-}
-
-function addProblem(db: DatabaseSync, key: string, problem: ClusterProblem, nowMs: number): void {
-  const { message, reason, severity, since = '', stack, subject } = problem;
-  const last = lastOf(db, key);
-  const isSame = last !== undefined && nowMs - last.last_ms < relapseMs;
-  const firstMs = isSame ? last.first_ms : Math.min(nowMs, Math.max(parseTimestamp(since) ?? nowMs, last?.last_ms ?? 0));
-  const isMilder = isSame && (JSON.parse(last.json) as PastProblem).severity === 'critical';
-  const json = isMilder ? last.json : JSON.stringify({ subject, stack, severity, reason, message: message.slice(0, 1000) });
-  const [kind = '', id = ''] = recordOfSubject(subject).split('/');
-  const service = ['service', 'backup', 'archive'].includes(kind) ? id : null;
-  const about = { writer: kind === 'node' ? id : '', owner: stack ?? service ?? '', stack: stack ?? null, service, kind, id };
-  save(db, { is_problem: 1, key, ...about, rank: 2, first_ms: firstMs, last_ms: openMs }, json, isSame && last);
 }

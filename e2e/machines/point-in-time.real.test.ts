@@ -67,7 +67,7 @@ test('a stalled archive sends an alert, and catches up without a gap', async () 
   );
   // The archive counts as stalled after five minutes.
   await waitFor('the alert', async () => (await alertsOn(machine)).includes('archive_stalled'), 300_000 + patienceMs);
-  assert.match(await ctl('db list'), /the WAL of main\/0 is not archived since/);
+  assert.match(await ctl('db list'), /writes \(WAL\) of main\/0 are not backed up since/);
   await machine.must('nft delete table ip far');
   const { archive_problems: problems, windows } = await archived();
   assert.deepEqual([problems, windows.length], [[], 1]);

@@ -232,7 +232,7 @@ test('a wrong value takes the app down; its page says why, and a rollback repair
   assert.match(await get('/'), /no instance of notes-web is ready/);
   // The last test needs both in the history. Controllers record problems in rounds, and would miss a short one.
   await openTab('Events');
-  await region(admin, 'Past problems').getByText(cause).waitFor();
+  await region(admin, 'Past problems').getByText(cause).first().waitFor();
   await admin
     .getByText(/exited with code 3 \(\d+ times\)/)
     .first()
@@ -307,6 +307,7 @@ test('after a reboot, the admin finds when and why the app crashed, its last out
   assert.equal(await get('/'), 'dark');
 
   await visit(admin, '/');
+  await region(admin, 'Recent changes').getByText('the machine has rebooted').waitFor();
   await follow(admin, 'notes-web');
   await region(admin, 'Recent crashes').getByRole('link', { name: 'All events' }).click();
   const output = admin.getByRole('group', { name: `Last output of ${crash.instance}` });
@@ -315,7 +316,7 @@ test('after a reboot, the admin finds when and why the app crashed, its last out
   await event.getByRole('group').getByText(complaint).waitFor();
   const atMs = Date.parse((await event.locator('time').getAttribute('datetime')) ?? '');
   assert.ok(atMs > crash.fromMs - 1000 && atMs < crash.untilMs, `${atMs} is outside of ${JSON.stringify(crash)}`);
-  await region(admin, 'Past problems').getByText(cause).waitFor();
+  await region(admin, 'Past problems').getByText(cause).first().waitFor();
   await checkAccessible(admin);
 
   await event.getByRole('link', { name: 'Logs before this crash' }).click();

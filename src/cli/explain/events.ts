@@ -24,7 +24,7 @@ export function addEventsCommand(program: Command): void {
     )
     .option('--since <time>', 'begin at this time, or this long ago: 2026-12-01T22:00:00Z, 12h')
     .option('--until <time>', 'end at this time, or this long ago')
-    .option('--notable', 'print only deployments, crashes, lost nodes, failures, and changes by users')
+    .option('--notable', 'print only deployments, crashes, lost nodes, reboots, failures, and changes by users')
     .run((context, { follow: isFollowed, for: subject, notable, since, until }) =>
       isFollowed ? printNew(context, subject) : printListed(context, { subject, since, until, notable }),
     );

@@ -52,7 +52,7 @@ test('run waits for the end, shows the progress, and returns the exit code of th
   for (const [end, code] of [
     [{ state: 'succeeded', exit_code: 0 }, 0],
     [{ state: 'failed', ending: 'task_failed', exit_code: 7, message: 'task 0 failed: the app exited with code 7' }, 7],
-    [{ state: 'failed', ending: 'task_failed', message: 'task 0 failed: the agent of node n1 lost its lease' }, 125],
+    [{ state: 'failed', ending: 'task_failed', message: 'task 0 failed: node n1 has stopped responding' }, 125],
     [{ state: 'failed', ending: 'deadline', message: 'it did not end before its deadline' }, 124],
     [{ state: 'stopped', ending: 'stopped', message: 'stopped by the operator' }, 130],
   ] as [Partial<JobRun>, number][]) {

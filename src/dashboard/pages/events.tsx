@@ -11,13 +11,41 @@ import { severities, Subject } from './subjects.tsx';
 
 type Listed = ResultOf<'listEvents'>[number];
 
-const tones = { deployment: 'good', crash: 'bad', node_lost: 'bad', failure: 'bad', change: 'idle', gap: 'warn' } as const;
+const marks = {
+  deployment: ['good', 'Deployment'],
+  failed_deployment: ['bad', 'Failed deployment'],
+  crash: ['bad', 'Crash'],
+  node_lost: ['bad', 'Lost node'],
+  reboot: ['busy', 'Reboot'],
+  failure: ['bad', 'Failure'],
+  change: ['idle', 'Change'],
+  gap: ['warn', 'Gap in the history'],
+} as const;
+/** By reason, if that says more than the mark. */
+const labels = new Map([
+  ['start_failed', 'Failed start'],
+  ['restarting', 'Forced restart'],
+  ['back', 'Node is back'],
+  ['rollout_failed', 'Failed rollout'],
+  ['rollout_rolled_back', 'Automatic rollback'],
+  ['run_failed', 'Failed job'],
+  ['data_backup_failed', 'Failed backup'],
+  ['data_verify_failed', 'Failed check of a backup'],
+  ['move_failed', 'Failed move of data'],
+  ['restore_failed', 'Failed restore'],
+  ['database_change_failed', 'Failed change of a database'],
+  ['data_lost', 'Lost data'],
+]);
 const limit = 1000;
 const live = { watch: ['event', 'stack'] } as const;
 
 export function EventsPage() {
   return (
-    <Page title="Events" parents={[{ label: 'Overview', href: '/' }]} summary="Deployments, crashes and problems of the last 30 days">
+    <Page
+      title="Events"
+      parents={[{ label: 'Overview', href: '/' }]}
+      summary="Deployments, crashes, reboots and problems of the last 30 days"
+    >
       <History />
     </Page>
   );
@@ -95,19 +123,34 @@ function List<T>({ items, first, empty, show }: { items: readonly T[]; first: nu
   );
 }
 
-const clock = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', hour: 'numeric', minute: '2-digit', second: '2-digit' });
+const minutes = { month: 'short', day: 'numeric', hour: 'numeric', minute: '2-digit' } as const;
+const briefClock = new Intl.DateTimeFormat(undefined, minutes);
+const clock = new Intl.DateTimeFormat(undefined, { ...minutes, second: '2-digit' });
 
 function Period({ from, to }: { from: string; to: string | undefined }) {
   const start = new Date(from);
   return <time dateTime={from}>{to === undefined ? `since ${clock.format(start)}` : clock.formatRange(start, new Date(to))}</time>;
 }
 
-function PastProblem({ subject, severity, message, since, ended_at: end }: ResultOf<'listPastProblems'>[number]) {
+/** The subject of an event or a problem, in words. */
+function Concerned({ subject }: { subject: string }) {
+  const [kind = '', name = ''] = subject.split('/');
+  if (kind === 'backup' || kind === 'archive') return <Subject subject={`service/${name}`} />;
+  if (kind === 'takeover') return <Subject subject={`stack/${name}`} />;
+  if (kind === 'cluster' || kind === 'store') return <strong>Cluster</strong>;
+  if (kind === 'user' || kind === 'alert-channel') return <strong>{`${wordsOf(kind.replace('-', ' '))} ${name}`}</strong>;
+  return <Subject subject={subject} />;
+}
+
+function PastProblem({ subject, severity, reason, message, since, ended_at: end }: ResultOf<'listPastProblems'>[number]) {
   return (
     <>
       <p>
-        <Status tone={severities[severity]}>{wordsOf(severity)}</Status> <Subject subject={subject} />{' '}
-        <span className="muted">{printable(message)}</span>
+        <Status tone={severities[severity]}>{wordsOf(severity)}</Status> <Concerned subject={subject} />{' '}
+        <span className="muted">
+          {reason === 'invalid_record' && 'its record is invalid: '}
+          {printable(message)}
+        </span>
       </p>
       <small className="muted">
         <Period from={since} to={end} />
@@ -120,17 +163,21 @@ function Event({ event, isBrief }: { event: Listed; isBrief?: boolean }) {
   const { count, details, first_at: first, id, kind, last_at: last, mark, message, reason, service } = event;
   const output = typeof details?.['output'] === 'string' ? details['output'] : undefined;
   const until = new Date(Date.parse(last) + 1000).toISOString();
-  const label = mark === 'failure' || !mark || (kind === 'node' && mark === 'change') ? reason : mark;
+  const [tone, label] = mark ? marks[mark] : [];
+  // Before the message, whose end a brief list cuts off.
+  const repeats = `${count.toLocaleString('en')} times${isBrief ? ` since ${briefClock.format(new Date(first))}` : ''}, most recently: `;
   return (
     <>
       <div>
         <p>
-          {mark ? <Status tone={tones[mark]}>{wordsOf(label)}</Status> : <span className="muted">{wordsOf(label)}</span>}{' '}
-          <Subject subject={service === undefined || kind === 'node' ? `${kind}/${id}` : `service/${service}`} />{' '}
+          {tone ? <Status tone={tone}>{labels.get(reason) ?? label}</Status> : <span className="muted">{wordsOf(reason)}</span>}{' '}
+          <Concerned subject={service === undefined || kind === 'node' ? `${kind}/${id}` : `service/${service}`} />{' '}
           <span className="muted">
+            {count > 1 && repeats}
             {printable(output === undefined ? message : (message.split('; last output: ')[0] ?? ''))}
-            {count > 1 && ` (${count} times)`}
-            {!isBrief && service !== undefined && ` · ${id}`}
+            {!isBrief && kind === 'instance' && mark !== 'reboot' && ` (instance ${id})`}
+            {!isBrief && kind === 'job-run' && ` (run ${id.slice(id.indexOf('.') + 1)})`}
+            {isBrief && mark === 'gap' && ` (${briefClock.formatRange(new Date(first), new Date(last))})`}
           </span>
         </p>
         {output && !isBrief && <Output label={`Last output of ${id}`} text={output.replaceAll(' | ', '\n')} />}

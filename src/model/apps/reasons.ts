@@ -36,7 +36,7 @@ export const appReasons = {
   // The start of an instance.
   starting: row(
     {},
-    () => 'its agent pulls the image, starts the app, or waits for the first successful probe',
+    () => 'it is still starting: its node pulls the image, starts the app, or waits for its first successful health check',
     ({ node, output }) => `wait; if it stays, read ${output}, and the log of the agent: ${nodeLogsCommand({ node })}`,
   ),
   waiting_for_dependency: row(
@@ -225,7 +225,7 @@ export const appReasons = {
   rollout_failed: row(
     { revision: 'text', made: 'number?', previous: 'text?' },
     ({ revision, made, previous }) =>
-      `revision ${revision} was not ready in time; ${
+      `the new revision ${revision} was not ready in time; ${
         made === 0
           ? 'none of its instances could start'
           : previous === undefined
@@ -237,7 +237,7 @@ export const appReasons = {
   rollout_rolled_back: row(
     { revision: 'text', previous: 'text?', secrets: 'text?' },
     ({ revision, previous = 'before', secrets }) =>
-      `revision ${revision} was not ready in time; the service returns to revision ${previous}${secrets ? `, with ${secrets}` : ''}`,
+      `the new revision ${revision} was not ready in time; the service rolls back to revision ${previous}${secrets ? `, with ${secrets}` : ''}`,
     ({ service }) =>
       `read the output of the instances that failed: photoncloud-ctl logs ${service} --previous; then apply a fixed revision`,
   ),

@@ -103,7 +103,8 @@ export const backupReasons = {
   // Archives of WAL.
   archive_stalled: row(
     { slot: 'text', since: 'text', problem: 'text?' },
-    ({ problem, since, slot }) => `the WAL of ${slot} is not archived since ${since}${problem === undefined ? '' : `: ${problem}`}`,
+    ({ problem, since, slot }) =>
+      `the latest writes (WAL) of ${slot} are not backed up since ${since}${problem === undefined ? '' : `: ${problem}`}`,
     'fix that; the controller retries. Until then, the loss of the data would lose all later writes',
   ),
   archive_failed: row(
@@ -113,7 +114,7 @@ export const backupReasons = {
   ),
   archive_gap: row(
     { slot: 'text', problem: 'text' },
-    ({ problem, slot }) => `the archive of ${slot} has a gap: ${problem}`,
+    ({ problem, slot }) => `${slot} can't be restored to every point in time, as its archive has a gap: ${problem}`,
     'nothing: it continues with a new base backup, and this problem ends after a day. For the times that remain: photoncloud-ctl db list',
   ),
   // Restores.

@@ -111,11 +111,20 @@ export const certificateReasons = {
     joinAgain,
     'critical',
   ),
-  certificates_expired: row({ holders: 'texts' }, ({ holders }) => `expired: ${listed(holders)}`, signerAdvice, 'critical'),
-  renewal_late: row({ holders: 'texts' }, ({ holders }) => `not renewed in time: ${listed(holders)}`, signerAdvice),
+  certificates_expired: row(
+    { holders: 'texts' },
+    ({ holders }) => `the cluster's internal certificates have expired for ${listed(holders)}`,
+    signerAdvice,
+    'critical',
+  ),
+  renewal_late: row(
+    { holders: 'texts' },
+    ({ holders }) => `the cluster's internal certificates were not renewed in time for ${listed(holders)}`,
+    signerAdvice,
+  ),
   revoked_in_use: row(
     { holders: 'texts' },
-    ({ holders }) => `revoked, and still in use: ${listed(holders)}`,
+    ({ holders }) => `revoked certificates are still in use: ${listed(holders)}`,
     ({ node }) => `see why it was not replaced: photoncloud-ctl why node/${node}`,
     'critical',
   ),

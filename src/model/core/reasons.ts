@@ -2,6 +2,41 @@
 import { listed } from './phrases.ts';
 import { fact, row } from './reason-row.ts';
 
+const verbs = new Map([
+  ['reset', 'login reset'],
+  ['roles_changed', 'roles changed'],
+]);
+
+/** The names of a service's settings, by the start of their paths. */
+const settingNames: readonly (readonly [RegExp, string])[] = [
+  [/^run\.(image|pinned_image|build)\b/, 'image'],
+  [/^run\.(env|unset_env|env_file)\b/, 'environment variables'],
+  [/^run\.(command|args)\b/, 'command'],
+  [/^run\.secrets\b/, 'secrets'],
+  [/^run\.files\b/, 'files'],
+  [/^run\.(volumes|image_volumes|volume_paths)\b/, 'volumes'],
+  [/^(ports|extra_ports|udp_ports|run\.publish)\b/, 'ports'],
+  [/^replicas\b/, 'number of instances'],
+  [/^stopped\b/, 'stopped or started'],
+  [/^restart\b/, 'restarted'],
+  [/^returned_to\b/, 'rolled back'],
+  [/^promoted\b/, 'canary promoted'],
+  [/^routes\b/, 'domains'],
+  [/^databases\b/, 'databases'],
+  [/^resources\b/, 'CPU or memory'],
+  [/^health\b/, 'health check'],
+  [/^backup\b/, 'backups'],
+  [/^schedule\b/, 'schedule'],
+  [/^placement\b/, 'placement'],
+];
+
+/** Names the changed fields of a service, each setting once. */
+function settingsText(fields: readonly string[]): string {
+  const names = new Set(fields.flatMap((field) => settingNames.find(([path]) => path.test(field))?.[1] ?? []));
+  const hasOthers = fields.some((field) => !settingNames.some(([path]) => path.test(field)));
+  return listed([...names, ...(hasOthers ? [names.size > 0 ? 'other settings' : 'settings'] : [])]);
+}
+
 export const recordReasons = {
   /** Also of a failure, which has the problem alone. */
   invalid_record: row(
@@ -17,9 +52,9 @@ export const recordReasons = {
   ),
   changed_by: fact(
     { verb: 'text', user: 'text', fields: 'texts?' },
-    ({ fields = [], user, verb }) => `${verb} by ${user}${fields.length > 0 ? `: ${listed(fields)}` : ''}`,
+    ({ fields = [], user, verb }) => `${verbs.get(verb) ?? verb} by ${user}${fields.length > 0 ? `: ${settingsText(fields)}` : ''}`,
   ),
-  history_gap: fact({}, () => 'this controller could not record events and problems in this time; another one may have them'),
+  history_gap: fact({}, () => 'events and problems of this time may be missing: this controller was off, or could not record them'),
   mended: fact({ key: 'text' }, ({ key }) => `${key} is valid again, or deleted`),
   unknown_field: row(
     { path: 'text', nearest: 'text?' },

@@ -103,7 +103,7 @@ export const ingressReasons = {
   // Caddy.
   caddy_off: row(
     {},
-    () => 'this node has the role ingress, and caddy.mode is off in the configuration of its agent',
+    () => 'this node has the role ingress, but serves no domains: caddy.mode is off in the configuration of its agent',
     "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
   ),
   caddy_unreachable: failure("check that Caddy is installed and runs on the node, and its admin address in the agent's configuration"),

@@ -7,7 +7,7 @@ export const installReasons = {
   no_leader: row(
     { last: 'text?' },
     ({ last }) =>
-      `no controller leads: nothing is decided, running instances keep running${last === undefined ? '' : `; the last event of a controller was at ${last}`}`,
+      `no controller leads: running apps continue, but nothing is deployed or replaced${last === undefined ? '' : `; the last event of a controller was at ${last}`}`,
     'start photoncloud-controller; if one runs, its log and /readyz show why it does not lead',
     'critical',
   ),
@@ -20,7 +20,7 @@ export const installReasons = {
   ),
   controller_missing: row(
     { node: 'text' },
-    ({ node }) => `node ${node} has a member of the store, but its controller does not run`,
+    ({ node }) => `node ${node} is part of the control plane, but its controller does not run`,
     'start photoncloud-controller there, or remove the machine: photoncloud-ctl control-plane remove',
   ),
   // The backup of the cluster.

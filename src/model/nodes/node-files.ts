@@ -20,6 +20,7 @@ export function pathsOf(dataDir: string) {
     controllers: `${dataDir}/state/controllers.json`,
     desired: `${dataDir}/state/desired.json`,
     history: `${dataDir}/state/history.db`,
+    boot: `${dataDir}/state/boot.json`,
     outage: `${dataDir}/state/outage.json`,
     hooks: `${dataDir}/state/hooks.json`,
     postStarts: `${dataDir}/state/post-starts.json`,

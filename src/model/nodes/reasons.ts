@@ -48,7 +48,7 @@ export const nodeReasons = {
   ),
   node_doubt: row(
     { node: 'text' },
-    ({ node }) => `the agent of node ${node} does not report; the leader does not count the node as lost yet`,
+    ({ node }) => `node ${node} does not respond, but does not count as lost yet`,
     'check the machine, its network and its agent; a new leader waits before it counts a node as lost',
     'critical',
   ),
@@ -56,18 +56,18 @@ export const nodeReasons = {
   node_lost: row(
     { node: 'text', instance: 'text?', replace_after_s: 'number?' },
     ({ node, instance, replace_after_s: afterS }) => {
-      if (instance === undefined) return `the agent of node ${node} lost its lease`;
+      if (instance === undefined) return `node ${node} has stopped responding`;
       return afterS === undefined
-        ? `${instance} is on node ${node}, whose agent lost its lease; it is replaced if the node counts as failed`
+        ? `${instance} is on node ${node}, which has stopped responding; it is replaced if the node counts as failed`
         : `${instance} is on node ${node}, which is lost; if another node fits, it is replaced once the node has been lost for ${afterS} s (disconnect.replace_after_s), or at once if you delete it`;
     },
     'check the machine, its network and its agent; if the agent returns in time, nothing is replaced',
     'critical',
   ),
-  liveness_absent: fact({ node: 'text' }, ({ node }) => `the agent of node ${node} lost its lease`),
+  liveness_absent: fact({ node: 'text' }, ({ node }) => `node ${node} has stopped responding`),
   node_failed: row(
     { node: 'text' },
-    ({ node }) => `the agent of node ${node} did not return within the grace period`,
+    ({ node }) => `node ${node} has not responded for so long that it counts as failed`,
     ({ node }) => `repair the machine or its agent; if it is gone for good: photoncloud-ctl node delete ${node}`,
     'critical',
   ),
@@ -83,7 +83,7 @@ export const nodeReasons = {
   ),
   mass_loss: row(
     { nodes: 'number' },
-    ({ nodes }) => `${nodes} nodes lost their agents at once: the controller marks and moves nothing`,
+    ({ nodes }) => `${nodes} nodes lost their agents at once, which may be a fault of the network, so the controller moves no instances`,
     ({ node }) =>
       `check the network and the store: once the agents are back, the cluster continues by itself. Set the state of a dead machine to failed: photoncloud-ctl edit node ${node}. If fewer nodes are missing, the controller replaces them after the grace period`,
     'critical',
@@ -91,7 +91,7 @@ export const nodeReasons = {
   suspended: row(
     { part: 'text' },
     ({ part }) =>
-      `it wrote more than its share of the store (${part}), so the controller took its permission to write and deleted its keys`,
+      `it wrote more than its share of the store (${part}), so the controller has suspended it: it can no longer report its state`,
     ({ node }) =>
       `an agent never writes that much, so check the machine. If it is compromised: photoncloud-ctl node delete ${node} --force; otherwise: photoncloud-ctl node resume ${node}`,
     'critical',
@@ -256,9 +256,9 @@ export const nodeReasons = {
   ),
   address_changed: fact({ from: 'text', to: 'text' }, ({ from, to }) => `its address changed from ${from} to ${to}`),
   file_broken: fact({ files: 'texts' }, ({ files }) => `could not read its own files, and rebuilds them: ${files.join(', ')}`),
-  lost: fact({}, () => 'its agent lost its lease; the node counts as failed when the grace period is over'),
+  lost: fact({}, () => 'it has stopped responding: the machine, its network or its agent is down'),
   failed: fact({}, () => 'it counts as failed: its instances are replaced elsewhere, if they can move'),
-  back: fact({}, () => 'its agent is back'),
+  back: fact({}, () => 'it responds again'),
   active: fact({}, () => 'it takes new instances'),
   drained: fact({}, () => 'no instance is left on it'),
   mass_loss_over: fact({}, () => 'fewer nodes are lost: the controller marks and replaces lost nodes again'),

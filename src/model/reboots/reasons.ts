@@ -1,6 +1,10 @@
 // Reasons that are about reboots of machines.
 import { uncordonCommand } from '#model/core/commands.ts';
-import { row } from '#model/core/reason-row.ts';
+import { fact, row } from '#model/core/reason-row.ts';
+
+function rebootedText(how: string | undefined): string {
+  return how === 'unexpected' ? 'has rebooted unexpectedly, as after a power cut or a crash' : 'has rebooted';
+}
 
 export const rebootReasons = {
   reboot_pending: row(
@@ -44,4 +48,7 @@ export const rebootReasons = {
     () => 'its machine shuts down or has just booted; the app starts again there',
     ({ node }) => `wait for the machine; if it is up, see photoncloud-ctl why node/${node}`,
   ),
+  // Events. `how`: `unexpected` if the agent ran, and saw no shutdown.
+  rebooted: fact({ how: 'text?' }, ({ how }) => `the machine ${rebootedText(how)}`),
+  node_rebooted: fact({ node: 'text', how: 'text?' }, ({ how, node }) => `its machine ${node} ${rebootedText(how)}`),
 } as const;

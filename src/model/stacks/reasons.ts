@@ -1,5 +1,5 @@
 // Reasons that are about stacks.
-import { fact, row } from '#model/core/reason-row.ts';
+import { type Details, fact, row } from '#model/core/reason-row.ts';
 
 const origins = new Map([
   ['edit', 'an edit'],
@@ -9,14 +9,19 @@ const origins = new Map([
   ['template', 'a catalogue'],
 ]);
 
+const deployment = { number: 'number', user: 'text', origin: 'text', commit: 'text?', to: 'number?' } as const;
+
+function originText({ commit, origin, to }: Details<typeof deployment>): string {
+  if (origin === 'rollback') return `a rollback to deployment ${to}`;
+  return `from ${origin === 'commit' ? `commit ${commit?.slice(0, 7)}` : (origins.get(origin) ?? origin)}`;
+}
+
+const deploymentText = (one: Details<typeof deployment>): string => `deployment ${one.number} by ${one.user} (${originText(one)})`;
+
 export const stackReasons = {
-  deployed: fact(
-    { number: 'number', user: 'text', origin: 'text', commit: 'text?', to: 'number?' },
-    ({ commit, number, origin, to, user }) => {
-      const source = origin === 'commit' ? `commit ${commit?.slice(0, 7)}` : (origins.get(origin) ?? origin);
-      return `number ${number} by ${user}, ${origin === 'rollback' ? `a rollback to ${to}` : `from ${source}`}`;
-    },
-  ),
+  deployed: fact(deployment, (one) => `${deploymentText(one)} was applied`),
+  deployment_incomplete: fact(deployment, (one) => `${deploymentText(one)} did not finish, so some or all of its changes are missing`),
+  deployment_failed: fact(deployment, (one) => `${deploymentText(one)} was applied, but a service that it changed has failed`),
   held_for_takeover: row(
     { stack: 'text', node: 'text' },
     ({ node }) => `it does not run until the containers of Docker Compose on ${node} have stopped`,

@@ -57,7 +57,7 @@ export const volumeReasons = {
       `repair the node; or make sure that its machine is off, and restore the data elsewhere: ${at === undefined ? restoreCommand(volume) : restoreToTimeCommand(volume, at)} --machine-is-off`,
     'critical',
   ),
-  data_lost: fact({}, () => 'its data was on a deleted node'),
+  data_lost: fact({}, () => 'the node that had its data was deleted, so the cluster no longer has that copy'),
   // Data that the instances replicate themselves.
   member_waits: row(
     { problem: 'text' },
@@ -77,7 +77,7 @@ export const volumeReasons = {
   ),
   no_spare_member: row(
     { ready: 'number', members: 'number' },
-    ({ ready, members }) => `it survives no further loss; ready members: ${ready} of ${members}`,
+    ({ ready, members }) => `only ${ready} of its ${members} members are ready, so it would not survive the loss of another one`,
     ({ service }) => `bring back or repair the other members; for their state: photoncloud-ctl why ${service}`,
   ),
   dump_member_absent: row(

@@ -90,9 +90,9 @@ export interface PastFilter extends EventFilter {
 
 /** The input of `listEvents`. */
 export interface EventSelection extends PastFilter {
-  /** Selects only deployments, crashes, lost nodes, failures, and changes by users. */
+  /** Selects only deployments, crashes, lost nodes, reboots, failures, and changes by users. */
   notable?: boolean | undefined;
-  /** Returns only the latest of what repeats, such as the crashes of a service for one reason. */
+  /** Returns one event for all that repeats, such as the crashes of a service for one reason: the latest, with the count and start of all. */
   grouped?: boolean | undefined;
 }
 

@@ -76,7 +76,7 @@ test('a server that lacks the member of slot 0 survives no further loss, and get
   assert.deepEqual(await messages(), []);
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'liveness', 'n0') }]);
   assert.deepEqual(await messages(), [
-    'it survives no further loss; ready members: 2 of 3',
+    'only 2 of its 3 members are ready, so it would not survive the loss of another one',
     'no backup of main/0 is made while its member on node n0 is down',
   ]);
 });

@@ -1,16 +1,16 @@
 // Decides what a controller keeps of the last 30 days, what of it matters to users, and what it deletes first. Pure.
-// Guarantees: a node can't mark an event as a deployment, or as the loss of a node.
+// Guarantees: a node can't mark an event as a deployment, as the loss of a node, or as the reboot of another node.
 import { isInternalJob } from '#plan/jobs/one-off.ts';
 import type { AuditRecord, Event, Service, Stack } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain, type Explained, type ReasonCode } from '#model/explain/reasons.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
-import { longestWriteMs } from '#plan/stacks/deployments.ts';
+import { isWriting, longestWriteMs } from '#plan/stacks/deployments.ts';
 
 export const keptMs = 30 * 86_400_000;
 
 /** Why an event matters to users. `gap`: events of that time may be missing. */
-export type Mark = 'deployment' | 'crash' | 'node_lost' | 'failure' | 'change' | 'gap';
+export type Mark = 'deployment' | 'failed_deployment' | 'crash' | 'node_lost' | 'reboot' | 'failure' | 'change' | 'gap';
 
 /** An event. Only those of a time range have `stack` and `mark`, and can be about a stack or a user. */
 export interface ListedEvent extends Omit<Event, 'kind'> {
@@ -19,11 +19,11 @@ export interface ListedEvent extends Omit<Event, 'kind'> {
   mod_revision?: number;
   stack?: string;
   mark?: Mark;
-  /** The mark counts only for its service and stack: the cluster's list has another event for it. */
+  /** The mark counts only for its service and stack: the cluster's list has another event for it, or it is of an internal job. */
   is_detail?: true;
 }
 
-/** A problem as it was first seen, or when it became critical. Without `ended_at`, it still holds. */
+/** One cause of a problem, as it was first seen, or when it became critical. Without `ended_at`, it still holds. */
 export interface PastProblem extends Pick<ClusterProblem, 'subject' | 'stack' | 'severity' | 'reason' | 'message'> {
   since: string;
   ended_at?: string;
@@ -50,7 +50,8 @@ const ofAgents: Marks = {
   process_killed: 'crash',
   start_failed: 'crash',
   restarting: 'crash',
-  agent_started: 'change',
+  rebooted: 'reboot',
+  node_rebooted: 'reboot',
 };
 
 const ofControllers: Marks = {
@@ -69,11 +70,14 @@ const ofControllers: Marks = {
   data_lost: 'failure',
 };
 
-/** Adds its mark to an event of the store. `node`: the one that has reported it. */
-export function markEvent(event: Event, node: string | undefined): ListedEvent {
+/** Adds its mark to an event of the store. `node`: the one that has reported it. `service`: the one that it names, if that exists. */
+export function markEvent(event: Event, node: string | undefined, service: Service | undefined): ListedEvent {
   const marks = node === undefined ? ofControllers : ofAgents;
-  const mark = Object.hasOwn(marks, event.reason) ? marks[event.reason as ReasonCode] : undefined;
-  const isDetail = event.reason === 'node_lost';
+  const isOfOtherNode = node !== undefined && event.kind === 'node' && event.id !== node;
+  const mark = !isOfOtherNode && Object.hasOwn(marks, event.reason) ? marks[event.reason as ReasonCode] : undefined;
+  // An internal job may be deleted before its last event arrives.
+  const isInternal = service ? isInternalJob(service) : event.kind === 'job-run';
+  const isDetail = mark !== undefined && (isInternal || event.reason === 'node_lost' || event.reason === 'node_rebooted');
   return { ...event, ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
 }
 
@@ -91,23 +95,32 @@ export const storeOutage: ClusterProblem = {
   subject: 'store',
   severity: 'critical',
   reason: 'store_unreachable',
-  message: 'this controller could not reach the store, so it saw no other problem begin or end',
+  message: "the controller could not reach the cluster's store, so it could change nothing, and may have missed other problems",
   advice: '',
 };
 
-/** Returns an event for each deployment in the record of a stack. */
-export function deploymentEvents({ deployments = [], stack }: Stack): ListedEvent[] {
-  return deployments.map(({ created_at: at, created_by: user, number, origin: { commit, to, type } }) => ({
-    ...once('stack', stack, explain('deployed', { number, user, origin: type, commit, to }), at, 'deployment'),
-    stack,
-  }));
+const outcomes = {
+  written: 'deployed',
+  failed: 'deployment_failed',
+  incomplete: 'deployment_incomplete',
+  writing: 'deployment_incomplete',
+} as const;
+
+/** Returns an event with the outcome of each deployment in the record of a stack. One that is still being written has none yet. */
+export function deploymentEvents({ deployments = [], stack }: Stack, nowMs: number): ListedEvent[] {
+  return deployments
+    .filter((one) => !isWriting(one, nowMs))
+    .map(({ created_at: at, created_by: user, number, origin: { commit, to, type }, state }) => {
+      const explained = explain(outcomes[state], { number, user, origin: type, commit, to });
+      return { ...once('stack', stack, explained, at, state === 'written' ? 'deployment' : 'failed_deployment'), stack };
+    });
 }
 
 /** Returns the event of an audited change of a user or a service; undefined for other acts. `service`, `stack`: as they are now. */
 export function eventOfAct(act: AuditRecord, service: Service | undefined, stack: Stack | undefined): ListedEvent | undefined {
   const { action, actor: user, at, changes = [], result, subject } = act;
   const [kind, id = ''] = subject.split('/');
-  const verb = /^(?:record|user)_(.+)/.exec(action)?.[1]?.replaceAll('_', ' ');
+  const verb = /^(?:record|user)_(.+)/.exec(action)?.[1];
   if (verb === undefined || result !== 'done') return undefined;
   if (kind === 'user') return once(kind, id, explain('changed_by', { verb, user }), at, 'change');
   // The record of a deleted job no longer says whether it was internal.

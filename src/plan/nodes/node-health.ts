@@ -128,7 +128,7 @@ function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined
 export function whyNotPlaceable(view: NodeView): string {
   if (!view.entry && view.health !== 'unknown') return 'is deleted';
   if (view.health === 'new') return 'has no agent yet';
-  if (view.health === 'lost') return 'is lost: its agent lost its lease';
+  if (view.health === 'lost') return 'is lost: it has stopped responding';
   if (view.health === 'failed') return 'is failed';
   if (view.health === 'doubt') return 'may be lost: its agent does not report';
   if (view.health === 'unknown') return 'has an invalid record or liveness key';

@@ -40,8 +40,10 @@ const charts: readonly ChartKind[] = [
 
 const markKinds = [
   { mark: 'deployment', label: 'Deployment', tone: 'good' },
+  { mark: 'failed_deployment', label: 'Failed deployment', tone: 'bad' },
   { mark: 'crash', label: 'Crash', tone: 'bad' },
   { mark: 'node_lost', label: 'Lost node', tone: 'warn' },
+  { mark: 'reboot', label: 'Reboot', tone: 'busy' },
 ] as const;
 
 const subjects = { service: 'routes', stack: 'services', node: 'nodes' } as const;

@@ -211,7 +211,9 @@ function whySidecarDown({ mesh, waits }: NodeSnapshot, service: string): Reason 
   const process = meshProcessOf(mesh.isolation, service);
   const { failures = 0 } = mesh.processes.value.get(process) ?? {};
   const problem = waits.get(`process/${process}`)?.message ?? (failures >= downAfterExits ? 'it exits repeatedly' : undefined);
-  return problem === undefined ? undefined : reasonOf('sidecar_down', { problem: `its sidecar does not run: ${problem}` });
+  return problem === undefined
+    ? undefined
+    : reasonOf('sidecar_down', { problem: `the sidecar, which passes calls to and between apps, does not run: ${problem}` });
 }
 
 /** Checks whether an instance waits for its sidecar. A container of a stack gets calls at its mesh port even if it declares no port. */
@@ -356,7 +358,7 @@ function* caddyProblems(snapshot: NodeSnapshot, plan: NodePlan): Generator<[Agen
   if (wait?.code === 'process_failed') yield ['caddy_unreachable', reasonOf('caddy_unreachable', { problem: wait.message })];
   const { process, running, table } = snapshot.caddy;
   if (table && !running.known && process.known && (process.value.failures ?? 0) >= downAfterExits)
-    yield ['caddy_unreachable', reasonOf('caddy_unreachable', { problem: 'Caddy exits repeatedly' })];
+    yield ['caddy_unreachable', reasonOf('caddy_unreachable', { problem: 'the reverse proxy (Caddy) exits repeatedly' })];
   for (const blocked of plan.blocked) {
     const reason = readReason(blocked.reason, blocked.details);
     if (reason?.code === 'caddy_off' || reason?.code === 'caddy_unreachable') yield [reason.code, reason];

@@ -294,18 +294,18 @@ describe('doctor', () => {
       [
         'an expired certificate of a service',
         holder({ notAfter: nowMs - 1 }),
-        ['expiry', 'fail', /^expired: service\/web$/, /reaches a controller/],
+        ['expiry', 'fail', /have expired for service\/web$/, /reaches a controller/],
       ],
       [
         'a certificate that was not renewed in time',
         holder({ notBefore: nowMs - 70 * dayMs, notAfter: nowMs + 20 * dayMs }),
-        ['expiry', 'warn', /^not renewed in time: service\/web$/, /reaches a controller/],
+        ['expiry', 'warn', /not renewed in time for service\/web$/, /reaches a controller/],
       ],
       ['a certificate during its renewal', holder({ notBefore: nowMs - 61 * dayMs, notAfter: nowMs + 29 * dayMs })],
       [
         'an expired certificate on another living node',
         ({ store }) => set(store.issued, [issued('web', 'node-1', 'b'), issued('web', 'node-2', 'c', { expires_at: at(-1) })]),
-        ['expiry', 'fail', /^expired: service\/web on node-2$/, /./],
+        ['expiry', 'fail', /have expired for service\/web on node-2$/, /./],
       ],
       ['a revoked certificate', revoked('b', -1), ['revoked', 'fail', /still in use: service\/web$/, /why node\/node-1/]],
       [

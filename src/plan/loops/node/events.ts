@@ -200,6 +200,25 @@ export function crashNote(work: LocalInstance, snapshot: Pick<NodeSnapshot, 'now
   ];
 }
 
+// ---------------------------------------------------------------- reboots
+
+/** What an agent saves for its next run. `is_running`: it has neither stopped nor seen the machine shut down. */
+export interface SavedBoot {
+  boot_id: string;
+  is_running: boolean;
+}
+
+/** Returns the events of a reboot since the agent's previous run: one of the node, and one for each service on it. */
+export function rebootEvents(previous: SavedBoot | undefined, bootId: string, node: string, work: readonly LocalInstance[]): EventNote[] {
+  if (!previous || previous.boot_id === bootId) return [];
+  const how = previous.is_running ? 'unexpected' : undefined;
+  const subjects = new Map(work.map((one) => [one.assignment.service, subjectOf(one)]));
+  return [
+    { kind: 'node', id: node, ...explain('rebooted', { how }) },
+    ...[...subjects.values()].map((subject) => ({ ...subject, ...explain('node_rebooted', { node, how }) })),
+  ];
+}
+
 // ---------------------------------------------------------------- changes of records
 
 /** Returns the events of an instance whose record the agent has updated. */

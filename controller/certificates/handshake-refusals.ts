@@ -3,6 +3,7 @@
 // chain, whose length is limited.
 // Callers must: call `flush` at the end.
 import { contain } from '#platform/exceptions.ts';
+import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 
@@ -19,12 +20,15 @@ const waitMs = 5000;
 const everyMs = 30 * 60_000;
 const maxBurst = 20;
 const maxKinds = 50;
+/** Of one actor, in `noteAtOnce`; then one every half hour. */
+const maxAtOnce = 5;
 
 export class Refusals {
   readonly #audit: AuditChain;
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #counted = new Map<string, Required<Refused>>();
+  readonly #atOnce: FailureLimit;
   #timer: Timer | undefined;
   /** When the records written so far would end if they were written every half hour; monotonic. */
   #lastsMs = 0;
@@ -33,6 +37,13 @@ export class Refusals {
     this.#audit = audit;
     this.#clock = clock;
     this.#log = log;
+    this.#atOnce = new FailureLimit({ clock, burst: maxAtOnce, refillMs: everyMs, maxAddresses: 4096 });
+  }
+
+  /** As `note`, but no other refusals delay the first ones of this actor. The caller must limit the number of such actors. */
+  noteAtOnce(refused: Refused): void {
+    if (this.#atOnce.fail(refused.actor) === 'limited') this.note(refused);
+    else contain('refusals', undefined, () => this.#write([{ count: 1, ...refused }]))();
   }
 
   note(refused: Refused): void {
@@ -54,17 +65,19 @@ export class Refusals {
     this.#timer = undefined;
     const all = [...this.#counted.values()];
     this.#counted.clear();
-    if (all.length === 0) return;
+    if (all.length > 0 && (await this.#write(all))) this.#lastsMs = Math.max(this.#lastsMs, this.#clock.monotonic()) + everyMs;
+  }
+
+  /** Returns whether the refusals were written. If not, they are counted again. */
+  async #write(all: readonly Required<Refused>[]): Promise<boolean> {
     const outcome = await this.#audit.commit(
       { writes: [] },
       all.map((one) => ({ ...one, result: 'refused' as const })),
     );
-    if (outcome.status === 'done') {
-      this.#lastsMs = Math.max(this.#lastsMs, this.#clock.monotonic()) + everyMs;
-      return;
-    }
-    this.#log.warn({ status: outcome.status }, 'could not write refusals to the audit yet');
+    if (outcome.status === 'done') return true;
+    this.#log.warn({ status: outcome.status }, 'could not write refusals to the audit log yet');
     for (const one of all) this.note(one);
+    return false;
   }
 }
 

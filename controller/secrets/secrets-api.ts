@@ -1,6 +1,7 @@
 // Gives secrets to people, and to the nodes of the instances that use them.
 // Guarantees: a node gets exactly the versions that one of its assignments, routes or orders names, as the store itself has it now, and the login
 // for its image. A person's reads, changes and refused requests are audited, and so is each internal certificate.
+import { randomBytes } from 'node:crypto';
 import type {
   BackupKeysAnswer,
   BackupKeysRequest,
@@ -20,7 +21,15 @@ import { targetIn } from '#model/backups/backups.ts';
 import type { Assignment, BackupRepository, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
-import { internalCa, isLogReceiverSecret, type LoginTest, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
+import {
+  internalCa,
+  isLogReceiverSecret,
+  type LoginTest,
+  proxyKey,
+  type SecretId,
+  secretKey,
+  secretTitle,
+} from '#model/secrets/secrets.ts';
 import type { StoreInspector } from '#ops/core/context.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
@@ -149,7 +158,8 @@ export class SecretsApi {
     const table = parseRecord(clusterId, 'ingress', kv);
     const refusal = routeRefusal({ id: nodeId, exists: node !== undefined, isAlive: liveness !== undefined, table }, asked);
     if (refusal !== undefined) throw denied(refusal);
-    if (!('host' in asked)) return { value: (await vault.value(asked)).toString('base64') };
+    if (!('host' in asked))
+      return { value: (await (secretKey(asked) === secretKey(proxyKey) ? this.proxyKey() : vault.value(asked))).toString('base64') };
     const { csr_pem: csr, host } = asked;
     if (this.#issued.fail(nodeId) === 'limited') throw denied(`the node ${nodeId} has asked for too many certificates`);
     const certificate = issueForRoute(await this.#internalCa(), { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
@@ -157,6 +167,11 @@ export class SecretsApi {
     const outcome = await audit.commit({ writes: [] }, [{ actor, action: 'certificate_issued', subject: `host/${host}`, result: 'done' }]);
     if (outcome.status === 'failed') throw outcome.error;
     return { value: Buffer.from(certificate).toString('base64') };
+  }
+
+  /** Returns the text with which Caddy proves itself to the controller on its machine. Throws as `Vault.own`. */
+  proxyKey(): Promise<Buffer> {
+    return this.#options.vault.own(proxyKey.name, () => Buffer.from(randomBytes(32).toString('hex')));
   }
 
   async #internalCa(): Promise<Authority> {

@@ -48,6 +48,8 @@ test("install has made the first admin, and root on the controller's machine inv
   assert.match(await cluster.first.must('photoncloud-ctl user list'), /^admin +admin +invited/m);
   assert.match(await cluster.first.must('photoncloud-ctl user invite admin --reset'), /\/invitation#photoncloud_invitation_/);
   assert.match((await deployer.ctl(['user', 'invite', 'admin', '--reset'])).stderr, /needs the role admin/);
+  const { id } = JSON.parse(await cluster.first.must('photoncloud-ctl token create --role admin -o json')) as { id: string };
+  assert.match(await cluster.first.must(`photoncloud-ctl token revoke ${id}`), /revoked/);
 });
 
 test('the agent and the store run with the given settings', async () => {

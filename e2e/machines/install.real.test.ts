@@ -67,6 +67,9 @@ test('install makes a cluster that the user behind sudo can use, and keeps the s
   const { code, stdout, stderr } = await withSudo('install');
   assert.equal(code, 0, stdout + stderr);
   assert.match(stdout, /AGE-SECRET-KEY-1/);
+  assert.ok(stdout.includes(`run sudo photoncloud-ctl user invite ${user} --reset`), stdout);
+  assert.match((await withSudo(`user invite ${user} --reset`)).stdout, /\/invitation#photoncloud_invitation_/);
+  assert.match(await ctl('user list'), new RegExp(`^${user} +admin +invited`, 'm'));
   assert.equal(await one.read('/etc/docker/daemon.json'), '{\n    "live-restore": true,\n    "log-level": "warn"\n}\n');
   assert.equal(await one.must('docker info --format {{.LiveRestoreEnabled}}'), 'true\n');
   const run = { image: busyboxImage, volumes: [{ source: 'pages', target: '/data' }] };

@@ -128,7 +128,15 @@ export const loginPaths = {
   logout: '/v1/logout',
 } as const;
 
-export interface PasswordLogin {
+interface Device {
+  /**
+   * A random secret of at least 16 characters, which the client keeps and sends with each password. Once the user has logged in with it, no
+   * attempts of other clients count against this one.
+   */
+  device?: string;
+}
+
+export interface PasswordLogin extends Device {
   name: string;
   password: string;
   /** Of the authenticator app, if the user has set up TOTP. */
@@ -160,7 +168,7 @@ export interface Account {
 /** In characters. */
 export const passwordLength = { min: 12, max: 256 } as const;
 
-export interface NewPassword {
+export interface NewPassword extends Device {
   /** Absent: it stays. */
   password?: string;
   /** A seed of 32 characters in base32, and its current code. Absent: TOTP stays as it is. False: turns it off. */

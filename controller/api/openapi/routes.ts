@@ -92,7 +92,11 @@ const changes: Row = [
   },
 ];
 
-const passwordLogin = body(objectOf({ name: text, password: text, code: text }, ['name', 'password']));
+const device = {
+  ...text,
+  description: 'A random secret of the client, of at least 16 characters. A known one has its own limit of attempts.',
+};
+const passwordLogin = body(objectOf({ name: text, password: text, code: text, device }, ['name', 'password']));
 
 const logins: Row[] = [
   [
@@ -151,7 +155,7 @@ const account: Row[] = [
     'setPassword',
     "Sets the user's password, or its TOTP: `seed` and its `code`, or false. Needs an invitation, or a session from the last 10 minutes.",
     changed,
-    body(objectOf({ password: text, totp: { anyOf: [objectOf({ seed: text, code: text }), { type: 'boolean' }] } }, [])),
+    body(objectOf({ password: text, totp: { anyOf: [objectOf({ seed: text, code: text }), { type: 'boolean' }] }, device }, [])),
   ],
   ['POST /v1/account/passkeys/options', 'beginNewPasskey', 'Begins to add a passkey.', webAuthn],
   [

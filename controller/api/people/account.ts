@@ -4,7 +4,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type Account, accountPaths } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { hasFreshLogin, staleLogin } from '#ops/access/logins.ts';
-import { type Holder, sourceIdOf } from '#plan/access/credentials.ts';
+import { type Holder, inviterOf, sourceIdOf } from '#plan/access/credentials.ts';
 import { deletionOf, type NewCredential } from '#store/access/credentials.ts';
 import type { Write } from '#store/commit.ts';
 import { type LoginOptions, startSession } from './logins.ts';
@@ -19,6 +19,8 @@ export interface Owner {
   mayChange: boolean;
   /** Uses up the invitation, if the request has one. */
   spent?: Write;
+  /** The login that must still hold when the change is written: the inviter's, or the session. */
+  backer: Holder;
 }
 
 export function addAccountRoute(app: FastifyInstance, options: LoginOptions): void {
@@ -49,10 +51,10 @@ export async function ownerOf(options: LoginOptions, request: FastifyRequest): P
 export async function addToAccount(
   options: LoginOptions,
   reply: FastifyReply,
-  { holder, spent }: Owner,
+  { backer, holder, spent }: Owner,
   fields: Omit<NewCredential, keyof Holder>,
 ): Promise<void> {
-  await options.credentials.create({ ...fields, ...holder }, spent);
+  await options.credentials.actingFor(backer).create({ ...fields, ...holder }, spent);
   await (spent ? reply.send(await startSession(options, reply, { ...holder, name: 'invitation' })) : reply.code(204).send());
 }
 
@@ -65,12 +67,13 @@ async function findOwner({ callers, clock, credentials }: LoginOptions, request:
   const secret = callers.secretOf(request);
   if (isInvited(secret)) {
     const invitation = await credentials.verify(secret, ['invitation']);
-    if (!invitation) {
+    const backer = invitation && inviterOf(invitation.record);
+    if (!invitation || !backer) {
       const next = 'If you have accepted it, log in. Otherwise, ask an admin for a new one';
-      throw callers.refusal(request, 'invitation', 'this invitation was used already, has expired, or is incomplete', next);
+      throw callers.refusal(request, 'invitation', 'this invitation was used already, has expired or was revoked, or is incomplete', next);
     }
     const { id, roles, sources, user } = invitation.record;
-    return { holder: { user, roles, sources }, loginId: id, proof: id, mayChange: true, spent: deletionOf(invitation) };
+    return { holder: { user, roles, sources }, loginId: id, proof: id, mayChange: true, spent: deletionOf(invitation), backer };
   }
   const { holder } = callers.of(request);
   const loginId = sourceIdOf(holder, 'user');
@@ -80,6 +83,7 @@ async function findOwner({ callers, clock, credentials }: LoginOptions, request:
     });
   return {
     holder: { user: holder.user, roles: holder.roles, sources: [`user/${loginId}`] },
+    backer: holder,
     loginId,
     proof: sourceIdOf(holder, 'session') ?? '',
     mayChange: await hasFreshLogin(credentials, holder, clock.now()),

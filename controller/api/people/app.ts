@@ -10,6 +10,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Person } from '#plan/access/person.ts';
 import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
 import { addAccountRoute } from './account.ts';
+import { recognizeCaddy } from './browser.ts';
 import { Callers, type CallersOptions } from './callers.ts';
 import { addChangesRoute } from './changes.ts';
 import { Computations } from './computations.ts';
@@ -72,6 +73,10 @@ export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
     reply.headers({ 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' });
     done();
   });
+  app.addHook(
+    'onRequest',
+    recognizeCaddy(() => given.secrets.proxyKey()),
+  );
   app.addHook('onSend', ({ raw }, reply, _payload, done) => {
     // fastify sets it after an invalid body, and HTTP/2 forbids it.
     if (raw.httpVersionMajor === 2) reply.removeHeader('connection');

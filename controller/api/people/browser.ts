@@ -1,24 +1,36 @@
 // Where a request is from and where it was sent, and the session of a browser.
+import { timingSafeEqual } from 'node:crypto';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type BrowserSession, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
 import { isLoopback } from '#model/core/address.ts';
+import { proxyKeyHeader } from '#plan/ingress/node/dashboard.ts';
 import { remoteOf } from '#platform/net/https-listener.ts';
 
-/** Reads a header that the Caddy on this machine has set. A foreign page can't set one, and no permission depends on it. */
-function forwarded({ headers, raw: { socket } }: FastifyRequest, name: string): string | undefined {
-  const isOwn = isLoopback(remoteOf(socket)) || socket.remoteAddress === socket.localAddress;
-  return isOwn ? headers[name]?.toString().split(',').at(-1)?.trim() : undefined;
+const throughCaddy = new WeakSet<FastifyRequest>();
+
+/** Returns a hook for `onRequest` that recognizes the requests of the Caddy on this machine. `readKey`: returns that Caddy's key. */
+export function recognizeCaddy(readKey: () => Promise<Buffer>): (request: FastifyRequest) => Promise<void> {
+  let key: Buffer | undefined;
+  const isKey = (given: Buffer): boolean => given.length === key?.length && timingSafeEqual(given, key);
+  return async (request) => {
+    const { socket } = request.raw;
+    const given = Buffer.from(request.headers[proxyKeyHeader.toLowerCase()]?.toString() ?? '');
+    if (given.length === 0 || !(isLoopback(remoteOf(socket)) || socket.remoteAddress === socket.localAddress)) return;
+    // A sealed cluster has no key, and must still accept tokens and links.
+    if (!isKey(given)) key = await readKey().catch(() => key);
+    if (isKey(given)) throughCaddy.add(request);
+  };
 }
 
-/** Returns the client's address, for limits and the audit. */
+/** Returns the client's address, for limits and the audit log. Only the Caddy on this machine can state another than its own. */
 export function addressOf(request: FastifyRequest): string {
-  const address = forwarded(request, 'x-forwarded-for');
-  return address !== undefined && /^[0-9a-f.:]{2,45}$/.test(address) ? address : remoteOf(request.raw.socket);
+  const stated = throughCaddy.has(request) ? request.headers['x-forwarded-for']?.toString().split(',').at(-1)?.trim() : undefined;
+  return stated !== undefined && /^[0-9a-f.:]{2,45}$/.test(stated) ? stated : remoteOf(request.raw.socket);
 }
 
 /** Returns `https://HOST[:PORT]`, as the client states it. */
-export function originOf(request: FastifyRequest): string {
-  return URL.parse(`https://${forwarded(request, 'x-forwarded-host') ?? request.host}`)?.origin ?? 'https://invalid';
+export function originOf({ host }: FastifyRequest): string {
+  return URL.parse(`https://${host}`)?.origin ?? 'https://invalid';
 }
 
 /** Hexadecimal digits at the end of a session's secret: half of its random part. */

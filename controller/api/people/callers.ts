@@ -13,6 +13,7 @@ import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type Holder, holderOfCredential, holderOfCertificate, parseSecret } from '#plan/access/credentials.ts';
 import { isCrossSite } from '#plan/access/cross-site.ts';
 import type { Person } from '#plan/access/person.ts';
+import { isValidName } from '#plan/access/users.ts';
 import type { HttpsListener } from '#platform/net/https-listener.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { Log, Timer } from '#platform/ports.ts';
@@ -117,7 +118,10 @@ export class Callers {
   /** Audits a failed login, and returns its error. `reason`: a code. */
   refusal(request: FastifyRequest, reason: string, message: string, next: string, actor = 'anonymous'): HttpError {
     const remote = addressOf(request);
-    this.#options.refusals.note({ actor: actor.slice(0, 256), action: 'login_refused', subject: remote, reason });
+    const refused = { actor: actor.slice(0, 256), action: 'login_refused', subject: remote, reason };
+    // Only the names of users are limited in number: a stranger can choose any other.
+    if (isValidName(actor)) this.#options.refusals.noteAtOnce(refused);
+    else this.#options.refusals.note(refused);
     if (this.#failures.fail(senderOf(remote)) === 'limited') return tooMany();
     this.#options.log.warn({ remote, reason }, 'refused a login');
     return new HttpError(401, 'api_denied', message, { next });

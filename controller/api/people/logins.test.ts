@@ -4,19 +4,22 @@ import { finished } from 'node:stream/promises';
 import { after, before, describe, test } from 'node:test';
 import { accountPaths, changesPath, loginPaths, operationPath, sessionKeyHeader, sessionKeyProtocol } from '#api/people-protocol.ts';
 import { sweep } from '#controller/access/expired-tokens.ts';
+import { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/access/logins.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
-import { audited, browserOf, halvesOf, linkOf, post, sessionOf } from './testing/logins.ts';
+import { audited, browserOf, caddyHeaders, halvesOf, linkOf, post, sessionOf } from './testing/logins.ts';
 
 describe('tokens, links and sessions', () => {
   let api: TestApi;
   let admin: TestRequest;
+  let caddy: object;
   const agent = new Agent({ keepAlive: true });
   before(async () => {
     api = await startTestApi(2);
     admin = { certificate: await api.certificate('admin') };
+    caddy = await caddyHeaders(api);
   });
   after(() => {
     agent.destroy();
@@ -25,7 +28,7 @@ describe('tokens, links and sessions', () => {
 
   const statusOf = async (caller: TestRequest) => (await api.call('listSessions', {}, caller)).status;
   /** As through the Caddy of this machine, so that tests do not share the limits of one address. */
-  const from = (address: string, headers = {}): TestRequest => ({ agent, headers: { ...headers, 'x-forwarded-for': address } });
+  const from = (address: string, headers = {}): TestRequest => ({ agent, headers: { ...headers, ...caddy, 'x-forwarded-for': address } });
   const change = async (key: string, fields: object) =>
     api.put(key, { ...(JSON.parse((await api.store.get(key)).kv?.value ?? '') as object), ...fields });
   async function createToken(role = 'viewer') {
@@ -46,6 +49,18 @@ describe('tokens, links and sessions', () => {
       assert.equal((await post(api, loginPaths.device, {}, from('192.0.2.2'))).status, count < 60 ? 404 : 429);
     stopped.mock.restore();
     await audited(api, { action: 'login_refused', subject: '192.0.2.1', reason: 'bearer' });
+  });
+
+  test("without Caddy's key, a process on the controller's machine states neither an address nor a host", async (t) => {
+    const noted = t.mock.method(Refusals.prototype, 'note', () => undefined);
+    const forged = { authorization: 'Bearer wrong', 'x-forwarded-for': '192.0.2.9' };
+    for (const proof of [{}, { 'proxy-authorization': '0'.repeat(64) }, caddy]) await statusOf({ headers: { ...forged, ...proof } });
+    assert.deepEqual(
+      noted.mock.calls.map(({ arguments: [refused] }) => refused?.subject),
+      ['127.0.0.1', '127.0.0.1', '192.0.2.9'],
+    );
+    const { body } = await api.call('createLoginLink', {}, { ...admin, headers: { 'x-forwarded-host': 'evil.example' } });
+    assert.equal(new URL((body as { url: string }).url).origin, api.url());
   });
 
   test('a token has its role at every controller, and the store has only its hash', async () => {

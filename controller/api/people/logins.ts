@@ -9,7 +9,7 @@ import { credentialRules, type Holder, holderOfCredential } from '#plan/access/c
 import type { Write } from '#store/commit.ts';
 import { type Credentials, deletionOf } from '#store/access/credentials.ts';
 import type { Vault } from '#store/secrets/vault.ts';
-import type { Clock, ClusterStore } from '#platform/ports.ts';
+import type { Clock, ClusterStore, Log } from '#platform/ports.ts';
 import { originOf, SessionHalves } from './browser.ts';
 import type { Callers } from './callers.ts';
 
@@ -18,6 +18,7 @@ export interface LoginOptions extends ClusterStore {
   credentials: Credentials;
   vault: Vault;
   clock: Clock;
+  log: Log;
 }
 
 export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): void {

@@ -10,11 +10,12 @@ import { keyOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/access/logins.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
-import { audited, browserOf, halvesOf, post, sessionOf } from './testing/logins.ts';
+import { audited, browserOf, halvesOf, invite, post, sessionOf } from './testing/logins.ts';
 
 const accounts: Record<string, Account> = {
   anna: { email: 'anna@example.com', email_verified: true, groups: ['staff', 'shop-team', 'other'] },
   bert: { email: 'anna@example.com', email_verified: false, groups: ['staff'] },
+  'anna@example.com': { groups: ['staff'] },
   cleo: {},
   dave: { groups: ['other'] },
 };
@@ -80,8 +81,25 @@ describe('logins at an OIDC provider', () => {
     assert.deepEqual([error, session.user], [null, 'oidc/anna@example.com']);
     assert.deepEqual(session.roles, [{ role: 'viewer' }, { role: 'deployer', stack: 'shop' }]);
     assert.match((await finish(begun)).error ?? '', /invalid_grant/);
-    const named = { headers: { ...headers, 'x-forwarded-host': 'cloud.example' } };
+    const named = { headers: { ...headers, host: 'cloud.example' } };
     assert.match((await post(api, accountPaths.passkeyOptions, {}, named)).body['detail'] ?? '', /only an invited user has/);
+  });
+
+  test("a name at the provider is neither that of a user nor another's verified address, and reaches none of their logins", async () => {
+    const admin = { headers: await api.token([{ role: 'admin' }]) };
+    const invitation = await invite(api, admin, { name: 'bert', roles: [{ role: 'admin' }] });
+    const user = { headers: halvesOf(await post(api, accountPaths.password, { password: 'correct horse battery' }, invitation)) };
+    const verified = await finish(await begin('anna'));
+    for (const [account, name, victim] of [
+      ['bert', 'oidc/bert', user],
+      ['anna@example.com', 'oidc/anna%40example.com', verified],
+    ] as const) {
+      const own = await finish(await begin(account));
+      assert.deepEqual((await api.call('whoAmI', {}, own)).body, { name, roles: [{ role: 'viewer' }] });
+      const { id } = (await sessionOf(api, victim)) as CredentialSummary;
+      assert.equal((await api.call('endSession', { id }, own)).status, 404);
+      assert.equal((await post(api, accountPaths.password, { password: 'the password of a thief' }, own)).status, 404);
+    }
   });
 
   test("another browser can't finish a login", async () => {

@@ -5,6 +5,8 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { accountPaths, loginPaths } from '#api/people-protocol.ts';
 import { startsRealPart } from '#e2e/harness/real-parts.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
+import type { Credential } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/access/logins.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
 import { browserOf, halvesOf, invite, post, sessionOf } from './testing/logins.ts';
@@ -43,7 +45,7 @@ after(async () => {
 /** The two steps reach different controllers. */
 const at = (controller: number, { headers }: TestRequest = {}, host = 'cloud.example'): TestRequest => ({
   controller,
-  headers: { ...headers, 'x-forwarded-host': host },
+  headers: { ...headers, host },
 });
 
 function askAuthenticator(verb: 'create' | 'get', options: object): Promise<object> {
@@ -90,4 +92,32 @@ test('an answer logs in once, and only at the origin of its passkey', async () =
   const [passkey] = (await api.call('listPasskeys', {}, session)).body as CredentialSummary[];
   assert.equal((await api.call('deletePasskey', { id: passkey?.id }, admin)).status, 200);
   assert.equal(await sessionOf(api, { headers: halvesOf(used) }), 401);
+});
+
+test('a passkey logs in only its own user, at one of two controllers, and not after that user is disabled', async () => {
+  await page.goto(origin);
+  for (const [name, role] of [
+    ['bert', 'admin'],
+    ['cleo', 'viewer'],
+  ] as const)
+    await addPasskey(await invite(api, admin, { name, roles: [{ role }] }));
+  const stored = (await api.store.list(prefixOf('demo', 'credential', 'passkey'))).kvs.map(({ value }) => JSON.parse(value) as Credential);
+  const [berts, cleos] = ['bert', 'cleo'].map((name) => stored.find(({ user }) => user === name)?.passkey?.credential_id);
+  const signed = (id = cleos) =>
+    answer({ allowCredentials: [{ type: 'public-key', id }] }) as Promise<{ response: { userHandle: string } }>;
+  const [own, { response: foreign }] = [await signed(), await signed(berts)];
+  assert.equal((await logIn({ ...own, id: berts, rawId: berts })).status, 401);
+  const posing = { ...own, response: { ...own.response, userHandle: foreign.userHandle } };
+  const responses = await Promise.all([0, 1].map((controller) => post(api, loginPaths.passkey, posing, at(controller))));
+  const [first, ...others] = responses.filter(({ status }) => status === 200);
+  assert.ok(first && others.length === 0);
+  const session = { headers: halvesOf(first) };
+  assert.equal(((await sessionOf(api, session)) as CredentialSummary).user, 'cleo');
+  const early = await signed();
+  assert.equal((await api.call('disableUser', { name: 'cleo' }, admin)).status, 200);
+  // As if their deletion had failed.
+  for (const record of stored) await api.put(keyOf('demo', 'credential', 'passkey', record.id), record);
+  assert.deepEqual([await sessionOf(api, session), (await logIn(early)).status], [401, 401]);
+  await invite(api, admin, { name: 'cleo', reset: true });
+  assert.equal((await logIn(await signed())).status, 401);
 });

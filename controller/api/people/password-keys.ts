@@ -32,12 +32,12 @@ export class PasswordKeys {
     return new PasswordKeys(await options.vault.own('login-key', () => randomBytes(32)), options);
   }
 
-  attemptHashes(name: string, sender: string): AttemptHashes {
+  attemptHashes(name: string, sender: string, device: string | undefined): AttemptHashes {
     const hash = (...parts: string[]): string => createHmac('sha256', this.#key).update(JSON.stringify(parts)).digest('hex').slice(0, 32);
-    return { source: hash('source', sender), account: hash('account', name), known: hash('known', name, sender) };
+    return { source: hash('source', sender), account: hash('account', name), ...(device && { known: hash('known', name, device) }) };
   }
 
-  /** Hashes a password. Throws `too_many_requests` if too many hashes wait; one for a known address goes first instead. */
+  /** Hashes a password. Throws `too_many_requests` if too many hashes wait; one for a known device goes first instead. */
   async hash(password: string, isKnown = false, salt = randomBytes(16).toString('base64')): Promise<Pick<Password, 'salt' | 'argon2id'>> {
     if (!isKnown && hashes.size >= mostWaiting)
       throw new PhotonError('too_many_requests', 'the controller is checking too many passwords', { next: 'Try again in a moment' });

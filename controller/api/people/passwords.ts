@@ -1,6 +1,6 @@
 // Sets the passwords of users, and logs users in with them.
-// Guarantees: an attempt is counted for all controllers before it is checked. A refusal does not say whether the name, the password or the
-// code was wrong. A code logs in at most once.
+// Guarantees: an attempt is counted for all controllers before it is checked. Neither a refusal nor its audit record says whether the
+// password or the code was wrong. A code logs in at most once.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { accountPaths, loginPaths, type NewPassword, passwordLength } from '#api/people-protocol.ts';
 import { senderOf } from '#model/core/address.ts';
@@ -13,14 +13,13 @@ import type { Entry } from '#model/store/entry.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { type Holder, holderOfCredential } from '#plan/access/credentials.ts';
-import { type Budget, budgetsOf, codeBudget, spend } from '#plan/access/login-budgets.ts';
+import { type AttemptHashes, type Budget, budgetsOf, codeBudget, spend, withDevice } from '#plan/access/login-budgets.ts';
 import { commitOne, type Write } from '#store/commit.ts';
 import { accountHooks, addToAccount, ownerOf } from './account.ts';
 import { addressOf } from './browser.ts';
 import { type LoginOptions, startSession, textIn } from './logins.ts';
 import { type Password, PasswordKeys } from './password-keys.ts';
 
-const mostKnownSources = 8;
 const conflicts = 8;
 
 export function addPasswordRoutes(app: FastifyInstance, options: LoginOptions): void {
@@ -47,24 +46,33 @@ async function check(options: LoginOptions, request: FastifyRequest): Promise<{ 
   const user = await credentials.users.find(name);
   // An unknown name takes the same steps, and so the same time.
   const entry = await credentials.find('password', user?.login_id ?? '0');
-  const [stored, hashes] = [entry?.record.password, keys.attemptHashes(name, senderOf(addressOf(request)))];
-  const known = stored?.known_sources ?? [];
+  const [stored, hashes] = [entry?.record.password, hashesOf(keys, request, name)];
+  const known = stored?.known_devices ?? [];
   await countAttempt(options, budgetsOf(hashes, known));
-  const isRight = await keys.matches(password, stored, known.includes(hashes.known));
+  const isRight = await keys.matches(password, stored, known.includes(hashes.known ?? ''));
   const current = entry && isRight && (await credentials.current(entry.record));
-  const refusal = (reason: string): Error => {
+  const refusal = (): Error => {
     const next = 'Try again; each code works only once, and ten wrong ones block the login for hours. Or ask an admin for a new invitation';
     // An unknown name may be a password in the wrong field, so it is not audited.
-    return callers.refusal(request, reason, 'the name, the password or the code is wrong', next, user?.name);
+    return callers.refusal(request, 'password', 'the name, the password or the code is wrong', next, user?.name);
   };
-  if (!entry || !stored || !current) throw refusal('password');
-  const used = { ...stored, known_sources: [...new Set([hashes.known, ...known])].slice(0, mostKnownSources) };
+  if (!entry || !stored || !current) throw refusal();
+  const used = { ...stored, known_devices: withDevice(hashes, known) };
   if (stored.totp === undefined) return { holder: holderOfCredential(current), spent: writeOf(entry, used) };
   const modRevision = code === '' ? undefined : await countCode(options, entry, stored);
   const step = await keys.stepOf(current.id, stored.totp, code);
-  if (modRevision === undefined || step === undefined || step <= (stored.totp_step ?? 0)) throw refusal('code');
+  if (modRevision === undefined || step === undefined || step <= (stored.totp_step ?? 0)) {
+    // Not in the audit log: it would confirm a guessed password to each viewer.
+    options.log.warn({ user: current.user, remote: addressOf(request) }, 'refused a login with the right password and a wrong code');
+    throw refusal();
+  }
   // This also reverts the count of the right code.
   return { holder: holderOfCredential(current), spent: writeOf({ ...entry, modRevision }, { ...used, totp_step: step }) };
+}
+
+function hashesOf(keys: PasswordKeys, request: FastifyRequest, name: string): AttemptHashes {
+  const device = isObject(request.body) ? request.body['device'] : undefined;
+  return keys.attemptHashes(name, senderOf(addressOf(request)), typeof device === 'string' && device.length >= 16 ? device : undefined);
 }
 
 function writeOf({ key, modRevision, record }: Entry<Credential>, password: Password): Write {
@@ -84,7 +92,7 @@ async function countCode({ clock, store }: LoginOptions, entry: Entry<Credential
 async function countAttempt({ clock, clusterId, store }: LoginOptions, budgets: readonly Budget[]): Promise<void> {
   const tooMany = (waitMs: number): PhotonError =>
     new PhotonError('too_many_requests', 'too many attempts to log in with this name, or from your address', {
-      next: `Try again in ${Math.ceil(waitMs / 1000)} seconds, or log in with a passkey`,
+      next: `Try again in ${Math.ceil(waitMs / 1000)} seconds, or log in with a passkey, or in a browser that you have used before`,
     });
   for (let conflict = 0; conflict < conflicts; conflict++) {
     const writes: Write[] = [];
@@ -111,9 +119,10 @@ async function setPassword(options: LoginOptions, request: FastifyRequest, reply
   const stored = entry?.record.password;
   const hash = asked.password === undefined ? stored : await keys.hash(asked.password);
   if (!hash) throw new PhotonError('invalid_argument', 'you have no password yet', { where: '$.password' });
-  const sources = stored?.known_sources ?? [keys.attemptHashes(owner.holder.user, senderOf(addressOf(request))).known];
+  // A thief of the previous password must not keep a budget of its own.
+  const devices = withDevice(hashesOf(keys, request, owner.holder.user), hash === stored ? stored.known_devices : []);
   const totp = await nextTotp(keys, owner.loginId, asked.totp, stored);
-  const password = { salt: hash.salt, argon2id: hash.argon2id, known_sources: sources, ...totp };
+  const password = { salt: hash.salt, argon2id: hash.argon2id, known_devices: devices, ...totp };
   const fields = { type: 'password', id: owner.loginId, password } as const;
   if (owner.spent) return addToAccount(options, reply, owner, fields);
   const record = { ...fields, ...owner.holder, created_at: timestamp(options.clock.now()) };

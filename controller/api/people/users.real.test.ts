@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
+import { loginPaths } from '#api/people-protocol.ts';
 import { checkAccessible } from '#e2e/harness/browser.ts';
 import { startDashboard } from '#e2e/harness/dashboard.ts';
-import { codeOf, invite } from './testing/logins.ts';
+import { codeOf, invite, post } from './testing/logins.ts';
 
 const host = 'cloud.example';
 const password = 'correct horse battery';
@@ -97,5 +98,19 @@ test("an invited user sets a passkey and creates a token, and the open page foll
   await row.getByText('Disabled', { exact: true }).waitFor();
   await dialog.getByText('pipeline/shop-ci').waitFor();
   await click(dialog, 'Close');
+  await checkAccessible(admin);
+});
+
+test('the browser logs in although a stranger has used up the attempts, and a revocation names what has ended', async () => {
+  while ((await post(api, loginPaths.password, { name: 'ada', password: 'guess' })).status !== 429);
+  await click(admin, 'Log out');
+  await fill(admin, 'Name', 'ada');
+  await fill(admin, 'Password', password);
+  await click(admin, 'Log in');
+  await invite(api, { headers: await api.token([{ role: 'admin' }], 'leaked') }, { name: 'planted', roles: [{ role: 'admin' }] });
+  await admin.getByRole('link', { name: 'Users', exact: true }).click();
+  await click(admin.getByRole('table', { name: 'tokens' }).getByRole('row', { name: 'leaked' }), 'Revoke');
+  await click(admin.getByRole('dialog'), 'Revoke');
+  await admin.getByText('Invite these users again: planted').waitFor();
   await checkAccessible(admin);
 });

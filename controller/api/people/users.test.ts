@@ -3,25 +3,38 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
 import { finished } from 'node:stream/promises';
-import { after, before, describe, test, type TestContext } from 'node:test';
+import { after, afterEach, before, describe, test, type TestContext } from 'node:test';
 import { accountPaths, changesPath, loginPaths, operationPath } from '#api/people-protocol.ts';
 import { sweep } from '#controller/access/expired-tokens.ts';
+import { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import type { CredentialSummary } from '#ops/access/logins.ts';
-import type { RemainingAccess } from '#ops/access/users.ts';
+import { revokeApiToken } from '#ops/access/credentials.ts';
+import type { CredentialsContext, CredentialSummary, RemainingAccess } from '#ops/access/logins.ts';
+import { inviteUser, type UserSummary } from '#ops/access/users.ts';
+import { fingerprintSha256 } from '#pki/x509/certificate.ts';
+import { holderOfDirectAccess } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
+import { Credentials } from '#store/access/credentials.ts';
+import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { Callers } from './callers.ts';
 import { startTestApi, type TestApi, type TestRequest } from './testing/api.ts';
-import { audited, browserOf, codeOf, halvesOf, invite, linkOf, post } from './testing/logins.ts';
+import { audited, browserOf, caddyHeaders, codeOf, halvesOf, invite, linkOf, post } from './testing/logins.ts';
 
 describe('users', () => {
   let api: TestApi;
   let root: TestRequest;
+  let caddy: object;
   const agent = new Agent({ keepAlive: true });
   before(async () => {
     api = await startTestApi(2);
     root = { agent, headers: await api.token([{ role: 'admin' }], 'root@host') };
+    caddy = await caddyHeaders(api);
+  });
+  // A test that moves the time leaves budgets that are used up in the present.
+  afterEach(async () => {
+    for (const { key } of (await api.store.list(prefixOf('demo', 'login-budget'))).kvs)
+      await api.store.transact([], [{ type: 'delete', key }]);
   });
   after(() => {
     agent.destroy();
@@ -29,23 +42,24 @@ describe('users', () => {
   });
 
   const password = 'correct horse battery';
+  const device = 'the secret of a browser';
   /** The seed of the examples in RFC 6238. */
   const seed = 'GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ';
   /** As through the Caddy of this machine. */
   const from = (address: string, headers = {}, controller = 0): TestRequest => ({
     agent,
     controller,
-    headers: { ...headers, 'x-forwarded-for': address },
+    headers: { ...headers, ...caddy, 'x-forwarded-for': address },
   });
   const logIn = (name: string, fields = {}, caller = from('192.0.2.1')) =>
-    post(api, loginPaths.password, { name, password, ...fields }, caller);
+    post(api, loginPaths.password, { name, password, device, ...fields }, caller);
   const statusOf = async (name: string, input: object, caller: TestRequest) => (await api.call(name, input, caller)).status;
   const rolesOf = async (caller: TestRequest) => {
     const { body, status } = await api.call('whoAmI', {}, { ...caller, controller: 1 });
     return status === 200 ? (body as { roles: RoleBinding[] }).roles : status;
   };
   async function accept(invitation: TestRequest, fields = {}): Promise<TestRequest> {
-    const accepted = await post(api, accountPaths.password, { password, ...fields }, from('192.0.2.1', invitation.headers));
+    const accepted = await post(api, accountPaths.password, { password, device, ...fields }, from('192.0.2.1', invitation.headers));
     assert.equal(accepted.status, 200, JSON.stringify(accepted.body));
     return { agent, headers: halvesOf(accepted) };
   }
@@ -56,6 +70,11 @@ describe('users', () => {
     const { id, token } = body as { id: string; token: string };
     return { id, agent, headers: { authorization: `Bearer ${token}` } };
   }
+  const viewer = [{ role: 'viewer' as const }];
+  const opens = async ({ headers }: TestRequest) =>
+    (await api.send(accountPaths.account, from('192.0.2.7', headers))).resume().statusCode === 200;
+  const revoke = async ({ id }: { id: string }) =>
+    ((await api.call('revokeApiToken', { id }, root)).body as { remaining: RemainingAccess }).remaining;
   /** Stops the time of day, and returns a function that moves it. */
   function stopTime(t: TestContext): (ms: number) => number {
     let nowMs = api.clock.now();
@@ -128,25 +147,45 @@ describe('users', () => {
     for (const secret of [password, seed, '12345678901234567890']) assert.ok(!stored.includes(secret));
   });
 
-  test('attempts for a name are limited across controllers and addresses, but not at an address of its earlier logins', async (t) => {
+  test('attempts for a name are limited across controllers and addresses, but not for a device of its earlier logins', async (t) => {
     const pass = stopTime(t);
-    // Earlier tests may have used a budget that these names share.
-    pass(1_800_000);
     await addUser('emil', { role: 'viewer' });
-    for (const name of ['emil', 'not-a-user']) {
+    const stranger = { device: 'the secret of a stranger' };
+    for (const name of ['not-a-user', 'emil']) {
+      // These names may share a budget.
       pass(1_800_000);
-      for (let count = 0; count <= 10; count++) {
-        const { status } = await logIn(name, { password: 'guess' }, from(`198.51.100.${count}`, {}, count % 2));
-        assert.equal(status, count < 10 ? 401 : 429, `${name} ${count}`);
-      }
-      if (name !== 'emil') continue;
-      const budgets = () => api.store.list(prefixOf('demo', 'login-budget')).then(({ kvs }) => kvs);
-      const counted = await budgets();
-      assert.equal((await logIn(name, {}, from('198.51.100.99'))).status, 429);
-      assert.deepEqual(await budgets(), counted);
-      assert.equal((await logIn(name)).status, 200);
+      const guess = (count: number) => logIn(name, { ...stranger, password: 'guess' }, from(`198.51.100.${count}`, {}, count % 2));
+      const statuses = (await Promise.all(Array.from({ length: 14 }, (_, count) => guess(count)))).map(({ status }) => status);
+      // An attempt that loses too many races is refused, and not counted.
+      while (statuses.push((await guess(14)).status) < 30 && statuses.at(-1) === 401);
+      assert.equal(statuses.filter((status) => status !== 429).length, 10, name);
     }
+    const budgets = () => api.store.list(prefixOf('demo', 'login-budget')).then(({ kvs }) => kvs);
+    const counted = await budgets();
+    // The address of the user's earlier login gives the stranger no attempt, and so reveals nothing.
+    assert.equal((await logIn('emil', stranger)).status, 429);
+    assert.deepEqual(await budgets(), counted);
     assert.equal((await logIn('emil', {}, from('198.51.100.99'))).status, 200);
+    pass(180_000);
+    assert.equal((await logIn('emil', stranger)).status, 200);
+  });
+
+  test('an address without attempts left is refused alike for all names', async (t) => {
+    const pass = stopTime(t);
+    await addUser('rita', { role: 'viewer' });
+    assert.equal((await logIn('rita', {}, from('203.0.113.1'))).status, 200);
+    pass(1_800_000);
+    const guess = async (name: string) => (await logIn(name, { device: undefined, password: 'guess' }, from('203.0.113.1'))).body['detail'];
+    for (let count = 0; count < 30; count++) await guess(`guessed-${count}`);
+    for (const name of ['rita', 'not-a-user']) assert.match((await guess(name)) ?? '', /too many attempts to log in with this name/);
+  });
+
+  test("a stranger's refusals do not delay the audit record of a user's refused login", async (t) => {
+    await addUser('sven', { role: 'viewer' });
+    // As after a flood: the counted refusals wait.
+    t.mock.method(Refusals.prototype, 'note', () => undefined);
+    await logIn('sven', { password: 'guess' }, from('203.0.113.2'));
+    await audited(api, { actor: 'sven', action: 'login_refused', subject: '203.0.113.2' });
   });
 
   test('a change of the password needs a fresh login, and ends the other sessions', async (t) => {
@@ -161,6 +200,8 @@ describe('users', () => {
       headers: { authorization: `Bearer ${(await post(api, loginPaths.passwordToken, { name: 'finn', password })).body['token']}` },
     };
     assert.equal(await change(fresh), 204);
+    const { kvs } = await api.store.list(prefixOf('demo', 'credential', 'password'));
+    assert.match(kvs.find(({ value }) => value.includes('"finn"'))?.value ?? '', /"known_devices": ?\[\]/);
     assert.deepEqual([await rolesOf(old), await rolesOf(fresh)], [401, [{ role: 'viewer' }]]);
     assert.deepEqual([(await logIn('finn')).status, (await logIn('finn', { password: `${password}!` })).status], [401, 200]);
   });
@@ -198,13 +239,15 @@ describe('users', () => {
     );
     await tokenOf('createApiToken', { role: 'viewer', name: 'other' }, root);
     await audited(api, { actor: 'pipeline/parent', action: 'api_token_created', subject: 'api-token/child' });
-    await api.call('revokeApiToken', { id: parent.id }, root);
     // As if their deletion had failed: the user's record alone must end them.
     const { kvs } = await api.store.list(prefixOf('demo', 'credential'));
     const { certificate, tokens } = (await api.call('disableUser', { name: 'hugo' }, root)).body as RemainingAccess;
     assert.equal((await api.store.get(keyOf('demo', 'credential', 'token', personal.id))).kv, undefined);
     for (const { key, value } of kvs) await api.put(key, JSON.parse(value));
-    assert.deepEqual([certificate, tokens.map(({ user }) => user).sort()], ['hugo', ['pipeline/child', 'pipeline/direct']]);
+    assert.deepEqual(
+      [certificate, tokens.map(({ user }) => user).sort()],
+      ['hugo', ['pipeline/child', 'pipeline/direct', 'pipeline/parent']],
+    );
     const statuses = async () => [await rolesOf(session), await rolesOf(personal), (await logIn('hugo')).status, await rolesOf(child)];
     assert.deepEqual(await statuses(), [401, 401, 401, [{ role: 'viewer' }]]);
     await invite(api, root, { name: 'hugo', reset: true });
@@ -250,7 +293,6 @@ describe('users', () => {
   });
 
   test("a demotion, a reset and disabling end an admin's open invitations, and name the users and tokens that stay", async () => {
-    const viewer = [{ role: 'viewer' as const }];
     for (const [name, operation, input, staying] of [
       ['demoted', 'setUserRoles', { roles: [{ role: 'operator' }] }, ['admin']],
       ['reset', 'inviteUser', { reset: true }, ['admin', 'viewer']],
@@ -261,22 +303,91 @@ describe('users', () => {
       await tokenOf('createApiToken', { role: 'viewer' }, session);
       await invite(api, root, { name: `${name}-a`, roles: viewer });
       await accept(await invite(api, session, { name: `${name}-a`, reset: true }));
-      const open = await invite(api, pipeline, { name: `${name}-b`, roles: viewer });
+      const open = await invite(api, session, { name: `${name}-b`, roles: viewer });
+      await invite(api, pipeline, { name: `${name}-c`, roles: viewer });
       const body = (await api.call(operation, { name, ...input }, root)).body as RemainingAccess & { remaining?: RemainingAccess };
       const { ended_invitations: ended, tokens, users } = body.remaining ?? body;
-      assert.deepEqual([users, ended, tokens.map(({ roles }) => String(roles[0]?.role)).sort()], [[`${name}-a`], [`${name}-b`], staying]);
+      assert.deepEqual(
+        [users, ended, tokens.map(({ roles }) => String(roles[0]?.role)).sort()],
+        [[`${name}-a`, `${name}-c`], [`${name}-b`], staying],
+      );
       assert.equal((await post(api, accountPaths.password, { password }, from('192.0.2.7', open.headers))).status, 401);
     }
   });
 
-  test("revoking a pipeline's token ends its open invitations, and no others", async () => {
-    const pipeline = await tokenOf('createApiToken', { role: 'admin', name: 'leaked' }, root);
-    const roles = [{ role: 'admin' as const }];
-    const [planted, own] = [await invite(api, pipeline, { name: 'planted', roles }), await invite(api, root, { name: 'hired', roles })];
-    const tokens = (await api.call('listApiTokens', {}, root)).body as { id: string; user: string }[];
-    assert.equal(await statusOf('revokeApiToken', { id: tokens.find(({ user }) => user === 'pipeline/leaked')?.id }, root), 200);
-    assert.equal((await post(api, accountPaths.password, { password }, from('192.0.2.8', planted.headers))).status, 401);
+  test('an invitation ends with the token or certificate that has created it, but outlives a session', async (t) => {
+    const pass = stopTime(t);
+    const session = await addUser('uma', { role: 'admin' });
+    const personal = await tokenOf('createPersonalToken', {}, session);
+    const pipeline = await tokenOf('createApiToken', { role: 'admin' }, session);
+    const brief = await tokenOf('createApiToken', { role: 'admin', ttlMs: 60_000 }, session);
+    const certificate = await api.certificate('admin');
+    const ends: [TestRequest, () => unknown][] = [
+      [personal, async () => assert.deepEqual((await revoke(personal)).ended_invitations, ['planted-0'])],
+      [await browserOf(api, pipeline), async () => assert.deepEqual((await revoke(pipeline)).ended_invitations, ['planted-1'])],
+      [brief, () => pass(60_000)],
+      [{ certificate }, () => api.put(keyOf('demo', 'revoked-certificate', fingerprintSha256(certificate.certPem)), 'unreadable')],
+    ];
+    const own = await invite(api, session, { name: 'hired', roles: viewer });
+    for (const [at, [creator, end]] of ends.entries()) {
+      const planted = await invite(api, creator, { name: `planted-${at}`, roles: [{ role: 'admin' }] });
+      assert.equal(await opens(planted), true);
+      await end();
+      assert.equal(await opens(planted), false, `planted-${at}`);
+    }
+    const users = (await api.call('listUsers', {}, root)).body as UserSummary[];
+    assert.deepEqual(new Set(users.filter(({ name }) => name.startsWith('planted-')).map(({ state }) => state)), new Set(['expired']));
+    await post(api, loginPaths.logout, {}, session);
     await accept(own);
+  });
+
+  test('an invitation sets no login if its token is revoked just before the transaction', async (t) => {
+    const pipeline = await tokenOf('createApiToken', { role: 'admin' }, root);
+    const planted = await invite(api, pipeline, { name: 'quick', roles: viewer });
+    const transact = api.store.transact.bind(api.store);
+    const racing = t.mock.method(api.store, 'transact', async (...[guards, operations]: Parameters<typeof transact>) => {
+      if (operations.some(({ key }) => key.startsWith(prefixOf('demo', 'credential', 'password')))) {
+        racing.mock.restore();
+        await transact([], [{ type: 'delete', key: keyOf('demo', 'credential', 'token', pipeline.id) }]);
+      }
+      return transact(guards, operations);
+    });
+    assert.equal((await post(api, accountPaths.password, { password }, planted)).status, 403);
+  });
+
+  test("the tokens from a pipeline's token end with it, and a revocation names the tokens and users that stay", async () => {
+    const personal = await tokenOf('createPersonalToken', {}, await addUser('vic', { role: 'admin' }));
+    const first = await tokenOf('createApiToken', { role: 'admin', name: 'first' }, personal);
+    const second = await tokenOf('createApiToken', { role: 'admin', name: 'second', ttlMs: 86_400_000 }, await browserOf(api, first));
+    const third = await tokenOf('createApiToken', { role: 'viewer', name: 'third' }, second);
+    await accept(await invite(api, second, { name: 'mole', roles: viewer }));
+    const { tokens, users } = await revoke(personal);
+    assert.deepEqual([tokens.map(({ name }) => String(name)).sort(), users], [['first', 'second', 'third'], ['mole']]);
+    assert.equal(new Set(tokens.map(({ expires_at: end }) => end)).size, 1);
+    assert.deepEqual(await rolesOf(third), viewer);
+    const remaining = await revoke(first);
+    assert.deepEqual(
+      [remaining.ended_tokens.sort(), remaining.tokens, remaining.users],
+      [['pipeline/second', 'pipeline/third'], [], ['mole']],
+    );
+    assert.deepEqual([await rolesOf(second), await rolesOf(third)], [401, 401]);
+    // They keep neither their names nor their room.
+    await tokenOf('createApiToken', { role: 'viewer', name: 'third' }, root);
+    assert.equal((await api.store.get(keyOf('demo', 'credential', 'token', second.id))).kv, undefined);
+  });
+
+  test("root on a controller's machine revokes an admin's token with an operator's certificate, and no other operator does", async () => {
+    const { id } = await tokenOf('createApiToken', { role: 'admin' }, root);
+    const certificate = { fingerprint_sha256: 'a'.repeat(64), expires_at: '2999-01-01T00:00:00Z' };
+    const credentials = new Credentials({ ...api, audit: openAuditChain({ ...api, name: 'test', key: await auditKey(undefined) }) });
+    const contextOf = (hasCaKeys: boolean) => {
+      const holder = holderOfDirectAccess({ user: 'operator@demo', certificate, hasPassword: false, hasCaKeys });
+      return { ...api, logins: { credentials, holder, urls: async () => [api.url()] } } as unknown as CredentialsContext;
+    };
+    await assert.rejects(revokeApiToken(contextOf(false), { id }), { code: 'api_denied' });
+    await revokeApiToken(contextOf(true), { id });
+    const { url } = await inviteUser(contextOf(true), { name: 'recovered', roles: viewer });
+    await accept({ headers: { authorization: `Bearer ${new URL(url).hash.slice(1)}` } });
   });
 
   test('a weak personal token neither ends nor displaces nor prevents the logins of its user', async (t) => {
@@ -302,7 +413,7 @@ describe('users', () => {
     assert.deepEqual([status, JSON.stringify(body).includes('of-mal')], [200, false]);
   });
 
-  test('after the right password, ten wrong codes a day are tried, and the audit has a reason for them', async (t) => {
+  test('after the right password, ten wrong codes a day are tried, and the audit log does not confirm the password', async (t) => {
     const pass = stopTime(t);
     await accept(await invite(api, root, { name: 'otto', roles: [{ role: 'viewer' }] }), { totp: { seed, code: codeOf(seed, pass(0)) } });
     const statusAfter = async (ms: number, isRight: boolean) =>
@@ -310,7 +421,8 @@ describe('users', () => {
     for (let count = 0; count < 11; count++) assert.equal(await statusAfter(180_000, true), 200);
     for (let count = 0; count < 10; count++) assert.equal(await statusAfter(180_000, false), 401);
     assert.deepEqual([await statusAfter(180_000, true), await statusAfter(8_640_000, true)], [401, 200]);
-    await audited(api, { actor: 'otto', action: 'login_refused', reason: 'code' });
+    await audited(api, { actor: 'otto', action: 'login_refused', reason: 'password' });
+    assert.doesNotMatch(JSON.stringify((await api.call('listRecords', { kind: 'audit-record' }, root)).body), /"reason":"code"/);
   });
 
   test('a user keeps its only passkey until it has a password, and the first password ends the other sessions', async () => {

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
-import type { CredentialSummary } from '#ops/access/logins.ts';
+import type { CredentialSummary, RemainingAccess } from '#ops/access/logins.ts';
 import { personRoles } from '#plan/access/person.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
@@ -11,7 +11,7 @@ import { collect, durationFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { stateDirectory } from '#platform/user-directories.ts';
-import { printResult, printTable, printText } from '#cli/output/result.ts';
+import { printResult, printTable } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 const groups = {
@@ -41,7 +41,13 @@ export function addCredentialCommands(program: Command, env: Environment): void 
     group
       .command(`${verb} <id>`)
       .description(`${verb} a ${name}, and the logins that came from it`)
-      .run(async (context, id) => printText(context, await context.ops[end]({ id }), () => `${name} ${id} ${done}\n`));
+      .run(async (context, id) => {
+        const ended: CredentialSummary & { remaining?: RemainingAccess } = await context.ops[end]({ id });
+        printResult(context, ended, ({ remaining }) => {
+          context.terminal.out(`${name} ${id} ${done}\n`);
+          if (remaining) printRemaining(context, 'this token', remaining);
+        });
+      });
   }
 }
 
@@ -68,7 +74,7 @@ function addCreateCommand(group: Command): void {
 }
 
 /** Prints tokens, sessions or passkeys as a table. */
-export function printList(context: Context, all: CredentialSummary[]): void {
+function printList(context: Context, all: CredentialSummary[]): void {
   printTable(context, all, ['ID', 'USER', 'ROLES', 'NAME', 'EXPIRES', 'CREATED BY'], (one) => [
     one.id,
     one.user,
@@ -77,6 +83,25 @@ export function printList(context: Context, all: CredentialSummary[]): void {
     one.expires_at ?? '',
     one.created_by ?? '',
   ]);
+}
+
+/** Prints what a user or a token has created: first what has ended with it, then what stays. */
+export function printRemaining(context: Context, name: string, remaining: RemainingAccess): void {
+  const { certificate, ended_invitations: invitations, ended_tokens: ended, tokens, users } = remaining;
+  const list = (heading: string, names: string[]): void => {
+    if (names.length > 0) context.terminal.out(`${heading}: ${visible(names.join(', '))}\n`);
+  };
+  list(`The tokens that ${name} has created have ended`, ended);
+  list(`The open invitations from ${name} have ended. Invite these users again`, invitations);
+  list(`${name} has invited these users, and so could have set their logins`, users);
+  const { out } = context.terminal;
+  if (certificate !== undefined)
+    out(
+      `Its certificate for the store stays valid. To revoke it: photoncloud-ctl store credentials --name ${visible(certificate)} --revoke\n`,
+    );
+  if (tokens.length === 0) return;
+  out(`${name} has created these tokens of pipelines, which stay valid. To revoke one: photoncloud-ctl token revoke ID\n`);
+  printList(context, tokens);
 }
 
 /** Prints a login link or an invitation, and the other addresses at which it works. */

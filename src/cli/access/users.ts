@@ -1,12 +1,9 @@
 // user list|invite|set-roles|disable|delete: manages the users of the dashboard and the API.
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
-import type { Context } from '#cli/core/context.ts';
 import { printResult, printTable, printText } from '#cli/output/result.ts';
-import type { RemainingAccess } from '#ops/access/users.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { personRoles, type RoleBinding } from '#plan/access/person.ts';
-import { visible } from '#platform/terminal.ts';
-import { printLink, printList } from './credentials.ts';
+import { printLink, printRemaining } from './credentials.ts';
 
 const roleHelp = `${personRoles.join(', ')}; for one stack: deployer:STACK`;
 
@@ -66,17 +63,4 @@ function addRole(text: string, before: RoleBinding[] = []): RoleBinding[] {
   const role = personRoles.find((one) => one === name);
   if (!role) throw new InvalidArgumentError(`Expected ${roleHelp}.`);
   return [...before, { role, ...(stack !== undefined && { stack }) }];
-}
-
-function printRemaining(context: Context, name: string, { certificate, ended_invitations: ended, tokens, users }: RemainingAccess): void {
-  const { out } = context.terminal;
-  if (ended.length > 0) out(`The open invitations from ${name} have ended. Invite these users again: ${visible(ended.join(', '))}\n`);
-  if (users.length > 0) out(`${name} has invited these users, and so could have set their logins: ${visible(users.join(', '))}\n`);
-  if (certificate !== undefined)
-    out(
-      `Its certificate for the store stays valid. To revoke it: photoncloud-ctl store credentials --name ${visible(certificate)} --revoke\n`,
-    );
-  if (tokens.length === 0) return;
-  out(`${name} has created these tokens of pipelines, which stay valid. To revoke one: photoncloud-ctl token revoke ID\n`);
-  printList(context, tokens);
 }

@@ -8,7 +8,7 @@ import { parseSecret } from '#plan/access/credentials.ts';
 import { confirm } from '#cli/output/host-access.ts';
 import { type GlobalFlags, resolveSettings, timeoutOf } from '#cli/core/options.ts';
 import { visible } from '#platform/terminal.ts';
-import { type LoginHost, type Credential, findLogin, type Login, saveLogin, useContext } from './logins.ts';
+import { type LoginHost, type Credential, deviceSecret, findLogin, type Login, saveLogin, useContext } from './logins.ts';
 import { Connection, readText } from './connection.ts';
 import { logInByDevice } from './device-login.ts';
 import { askForCa, completeLogin, parseApiUrls, parseToken, withNamedCa } from './open.ts';
@@ -68,7 +68,8 @@ async function logInByPassword(server: Login, name: string, flags: LoginFlags, {
       next: "Create a personal token on the dashboard's page Account, and give it with --token-file or PHOTONCLOUD_TOKEN",
     });
   const password = await terminal.ask('password: ', true);
-  const body: PasswordLogin = { name, password, code: await terminal.ask('code of your authenticator app, if you have set one up: ') };
+  const code = await terminal.ask('code of your authenticator app, if you have set one up: ');
+  const body: PasswordLogin = { name, password, code, device: await deviceSecret(env, server) };
   const anonymous = new Connection(server, timeoutOf(flags, env));
   try {
     const request = { path: loginPaths.passwordToken, body, signal };

@@ -1,5 +1,6 @@
 // The logins of this user, as named contexts, and the choice between one of them and direct access to the store.
 // Guarantees: only this user can read their files.
+import { createHmac, randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import type { Context } from '#cli/core/context.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -55,6 +56,17 @@ export async function readLogin(env: Environment, name: string): Promise<SavedLo
 
 export function saveLogin(env: Environment, name: string, login: SavedLogin): Promise<void> {
   return diskFiles.write(fileOf(env, name), `${JSON.stringify(login, null, 2)}\n`, 0o600);
+}
+
+/** Returns the secret by which a cluster knows this user's command line. It differs by server, so that none learns that of another. */
+export async function deviceSecret(env: Environment, { ca_pem: ca, urls }: Login): Promise<string> {
+  const file = join(directoryOf(env), 'device');
+  const saved = await diskFiles.read(file);
+  const key = saved ?? randomBytes(32).toString('hex');
+  if (saved === undefined) await diskFiles.write(file, key, 0o600);
+  return createHmac('sha256', key)
+    .update(ca ?? urls.join())
+    .digest('hex');
 }
 
 export function deleteLogin(env: Environment, name: string): Promise<void> {

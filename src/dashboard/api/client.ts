@@ -26,6 +26,13 @@ export const sessionKey = {
   remove: (): void => localStorage.removeItem(sessionKeyHeader),
 };
 
+/** Returns the secret by which the controllers know this browser at a login with a password. It outlives the sessions. */
+export function deviceSecret(): string {
+  const secret = localStorage.getItem('device') ?? crypto.randomUUID();
+  localStorage.setItem('device', secret);
+  return secret;
+}
+
 /** Like `fetch`, with the session. */
 export function request(path: string, init: RequestInit = {}): Promise<Response> {
   const headers = new Headers(init.headers);

@@ -3,7 +3,7 @@ import { startAuthentication } from '@simplewebauthn/browser';
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
 import { loginPaths, type OidcLogin } from '#api/people-protocol.ts';
-import { call, post, statusOf } from '#dashboard/api/client.ts';
+import { call, deviceSecret, post, statusOf } from '#dashboard/api/client.ts';
 import { logIn, useLoginMethods } from '#dashboard/api/person.ts';
 import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loading } from '#dashboard/ui/layout.tsx';
@@ -29,7 +29,7 @@ export function UserLogin({ name, onDone }: UserLoginProps) {
       className="column"
       onSubmit={(event) => {
         event.preventDefault();
-        mutate(() => logIn(loginPaths.password, values));
+        mutate(() => logIn(loginPaths.password, { ...values, device: deviceSecret() }));
       }}
     >
       {methods?.passkey && (

@@ -3,6 +3,7 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { installPaths } from '#model/install/installation.ts';
+import { certificateNameOf } from '#plan/access/users.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
 import { runAsAdmin } from './admin.ts';
@@ -49,13 +50,9 @@ export async function hasAccess(user: SudoUser, clusterId: string): Promise<bool
 
 /** Returns the user's configuration file: beside config.toml if that names another cluster. */
 export async function giveAccess(host: InstallHost, user: SudoUser, cluster: { clusterId: string; endpoints: string[] }): Promise<string> {
-  const name = user.name
-    .toLowerCase()
-    .replaceAll(/[^a-z0-9]+/g, '-')
-    .replaceAll(/^-|-$/g, '');
   const out = await mkdtemp('/run/photoncloud-access-');
   try {
-    await runAsAdmin(host, ['store', 'credentials', '--name', name, '--out', out]);
+    await runAsAdmin(host, ['store', 'credentials', '--name', certificateNameOf(user.name), '--out', out]);
     const read = (end: string): Promise<string> => readFile(join(out, cluster.clusterId + end), 'utf8');
     const issued = { ca: await read('-ca.crt'), cert: await read('.crt'), key: await read('.key') };
     return await asUser(user, () => saveCredentials(join(user.dir, 'config.toml'), { ...cluster, issued, caFile: undefined }));

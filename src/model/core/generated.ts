@@ -3124,13 +3124,13 @@ export interface Credential {
      */
     codes_full_at?: string;
     /**
-     * The addresses of the last logins. Attempts from elsewhere do not count against them.
+     * The browsers and command lines of the last logins. Attempts from others do not count against them.
      *
      * @maxItems 8
      *
-     * Items: A keyed hash of the address.
+     * Items: A keyed hash of the device's secret.
      */
-    known_sources?: string[];
+    known_devices?: string[];
   };
   /**
    * When it was created.
@@ -3144,6 +3144,39 @@ export interface Credential {
    * For the token of a pipeline: the user that created it, also through other tokens.
    */
   first_creator?: string;
+  /**
+   * For the token of a pipeline: the token that created it, and those that created that one.
+   *
+   * @maxItems 16
+   *
+   * Items: The id of a token.
+   */
+  created_with?: string[];
+  /**
+   * For an invitation: the login of its creator. The invitation is valid only while that login has the role `admin`.
+   */
+  inviter?: {
+    /**
+     * The user or pipeline, as in the audit.
+     */
+    user: string;
+    /**
+     * What that login depends on, without sessions and passkeys.
+     *
+     * @maxItems 8
+     *
+     * Items: `TYPE/ID`. `unlisted` is a certificate for the store that has no record. The id of `user` is its `login_id`.
+     */
+    sources: string[];
+    /**
+     * The person's groups at the OIDC provider that gave the roles.
+     *
+     * @maxItems 256
+     *
+     * Items: Name of a group.
+     */
+    groups?: string[];
+  };
   /**
    * It is refused from then on. A passkey and a password do not expire.
    */
@@ -4063,7 +4096,7 @@ export interface Liveness {
  */
 export interface LoginBudget {
   /**
-   * What it counts, and a part of a keyed hash of the name or the address.
+   * What it counts, and a part of a keyed hash of the name, the address or the device.
    */
   budget: string;
   /**
@@ -7696,6 +7729,14 @@ export interface User {
    * The admin of the latest invitation; for a pipeline, the user that created its token.
    */
   invited_by: string;
+  /**
+   * The token that created the latest invitation, and those that created that one.
+   *
+   * @maxItems 16
+   *
+   * Items: The id of a token.
+   */
+  invited_with?: string[];
 }
 /**
  * Work on volumes or images that the controller gives to an agent: key `orders/{node_id}/{order_id}`. Only the controller writes it, and no other node reads it. An agent that restarts continues the step.

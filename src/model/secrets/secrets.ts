@@ -22,6 +22,8 @@ export const largestSecretBytes = 500 * 1024;
 export const clusterScope = '_cluster';
 /** The CA for routes with `tls: internal`. */
 export const internalCa: SecretId = { scope: clusterScope, name: 'tls-ca' };
+/** Proves to a controller that a request has passed the Caddy on its machine. A node gets the current version, whichever it names. */
+export const proxyKey: SecretId = { scope: clusterScope, name: 'proxy-key' };
 /** The client secret for the OIDC provider. No service can name its scope. */
 export const oidcSecret: SecretId = { scope: clusterScope, name: 'oidc' };
 const withoutStack = '_';

@@ -4,12 +4,14 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
 import type { PersonRole, RoleBinding } from '#plan/access/person.ts';
 import {
+  boundToPipeline,
   credentialRules,
   type CredentialType,
   describeRoles,
   type Holder,
   includesRoles,
-  isExpired,
+  isOfUser,
+  liveTokens,
   manages,
   owns,
   sourceIdOf,
@@ -23,8 +25,10 @@ import {
   type CredentialsContext,
   type CredentialSummary,
   dashboardUrls,
-  firstCreator,
   hasFreshLogin,
+  lineageOf,
+  type RemainingAccess,
+  remainingAccess,
   staleLogin,
   summaryOf,
 } from './logins.ts';
@@ -48,14 +52,17 @@ type NewToken = CredentialSummary & { token: string };
 
 /**
  * Creates the token of a pipeline, which acts as `pipeline/NAME`. Only this result has the secret. The token outlives its creator's login,
- * so it needs an operator. Throws `invalid_argument`, `api_denied`, `already_exists`.
+ * so it needs an operator. If the token of a pipeline creates it, it ends with that one. Throws `invalid_argument`, `api_denied`, `already_exists`.
  * @role operator, changes, secret
  */
 export async function createApiToken(context: CredentialsContext, options: ApiTokenOptions): Promise<NewToken> {
   const roles = rolesIn(options.role, options.stacks);
-  const refusal = tokenRefusal(context.logins.holder, roles);
+  const { holder } = context.logins;
+  const refusal = tokenRefusal(holder, roles);
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
-  return createToken(context, options, (name) => `pipeline/${name}`, { roles, sources: [], first_creator: await firstCreator(context) });
+  const { creator, tokens } = await lineageOf(context);
+  const fields = { roles, ...boundToPipeline(holder), first_creator: creator, ...(tokens && { created_with: tokens }) };
+  return createToken(context, options, (name) => `pipeline/${name}`, fields);
 }
 
 /**
@@ -90,17 +97,16 @@ async function createToken(
   context: CredentialsContext,
   options: PersonalTokenOptions,
   actorOf: (name: string) => string,
-  fields: Pick<NewCredential, 'roles' | 'sources' | 'first_creator'>,
+  fields: Omit<NewCredential, 'type' | 'user'>,
 ): Promise<NewToken> {
   const { credentials, holder } = context.logins;
   const { name: asked, ttlMs } = options;
   if (!(ttlMs >= 1000 && ttlMs <= credentialRules.token.lifetimeMs))
     throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, { where: '--ttl', expected: 'from 1s to 365d' });
-  const oldestFirst = async (): Promise<Credential[]> =>
-    (await credentials.list('token'))
-      .sort((a, b) => a.modRevision - b.modRevision)
-      .map(({ record }) => record)
-      .filter((one) => one.user === actorOf(one.name ?? '') && !isExpired(one, context.clock.now()));
+  const oldestFirst = async (): Promise<Credential[]> => {
+    const all = (await credentials.list('token')).sort((a, b) => a.modRevision - b.modRevision).map(({ record }) => record);
+    return liveTokens(all, context.clock.now()).filter((one) => one.user === actorOf(one.name ?? ''));
+  };
   const taken = new Set((await oldestFirst()).map((one) => one.name));
   const name = asked ?? freeTokenName(fields.roles, taken);
   checkName(name, 'token');
@@ -120,11 +126,16 @@ export function listApiTokens(context: CredentialsContext): Promise<CredentialSu
 }
 
 /**
- * Revokes an API token. Also ends its open requests, and the sessions that came from it. Throws `not_found` and `api_denied`.
+ * Revokes an API token. That also ends its open requests, its sessions and its open invitations; for a pipeline's token, also the tokens
+ * that it has created. Throws `not_found` and `api_denied`.
  * @role viewer for stacks, changes
  */
-export function revokeApiToken(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
-  return end(context, 'token', id);
+export async function revokeApiToken(
+  context: CredentialsContext,
+  { id }: { id: string },
+): Promise<CredentialSummary & { remaining: RemainingAccess }> {
+  const revoked = await end(context, 'token', id);
+  return { ...revoked, remaining: await remainingAccess(context, { token: id }) };
 }
 
 /** Lists the sessions that the caller may see. @role viewer for stacks */
@@ -133,7 +144,7 @@ export function listSessions(context: CredentialsContext): Promise<CredentialSum
 }
 
 /**
- * Ends a session as `revokeApiToken` revokes a token, but the passkeys that the session has added stay.
+ * Ends a session, its open requests, and the sessions from its links. Throws `not_found` and `api_denied`.
  * @role viewer for stacks, changes
  */
 export function endSession(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
@@ -191,13 +202,9 @@ async function end(context: CredentialsContext, type: CredentialType, id: string
     throw new PhotonError('not_found', `there is no ${type} with this id`, { next: `See: photoncloud-ctl ${type} list` });
   if (!owns(holder, record) && !manages(holder, record.roles))
     throw new PhotonError('api_denied', `this ${type} is ${describeRoles(record.roles)}, and you are ${describeRoles(holder.roles)}`);
-  // An older passkey belongs to a token or a certificate, which stays a way to log in.
-  if (type === 'passkey' && record.user === holder.user && sourceIdOf(record, 'user') !== undefined) await checkOwnPasskey(context, record);
+  // A passkey of version 1.0.0 belongs to a token or a certificate, which stays a way to log in.
+  if (type === 'passkey' && record.user === holder.user && isOfUser(record)) await checkOwnPasskey(context, record);
   await credentials.delete(record, holder.user);
-  // The holder of a leaked token must not return by an invitation.
-  if (type === 'token' && record.sources.length === 0)
-    for (const { record: invitation } of await credentials.list('invitation'))
-      if (invitation.created_by === record.user) await credentials.delete(invitation, holder.user);
   return summaryOf(record, holder);
 }
 

@@ -4,9 +4,10 @@ import type { Credential } from '#model/core/generated.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { listHostCertificates } from '#ops/ingress/tls.ts';
-import { readRecord } from '#ops/store/read.ts';
-import { type Holder, isFreshLogin, sourceIdOf } from '#plan/access/credentials.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
+import { type Holder, isExpired, isFreshLogin, isOfUser, sourceIdOf } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
+import { type AccessRecords, firstCreatorOf, remainsOf, type Withdrawn } from '#plan/access/remaining-access.ts';
 import { isValidName } from '#plan/access/users.ts';
 import type { Credentials } from '#store/access/credentials.ts';
 
@@ -30,6 +31,20 @@ export interface CredentialSummary {
   expires_at?: string;
   /** The caller has logged in with it. */
   is_current: boolean;
+}
+
+/** What a user or a token has created or got with roles that it no longer has, or with a login that has ended. */
+export interface RemainingAccess {
+  /** The tokens of pipelines that it has created, also through other tokens or with the certificate, and that stay valid. */
+  tokens: CredentialSummary[];
+  /** The pipelines whose tokens have ended with the revoked one. */
+  ended_tokens: string[];
+  /** The users that it has invited, and that have a login or a valid invitation. */
+  users: string[];
+  /** The users that had not accepted its invitation yet, and whose links no longer work. */
+  ended_invitations: string[];
+  /** The name for `store credentials`, if a certificate for the store has the user's name. It stays valid. */
+  certificate?: string;
 }
 
 export function summaryOf(
@@ -67,11 +82,43 @@ export function checkedRoles(roles: readonly RoleBinding[]): RoleBinding[] {
   return roles.filter((one, at) => roles.findIndex(({ role, stack }) => role === one.role && stack === one.stack) === at);
 }
 
-/** Returns the caller's name; for a token, the name of the user at the start of the chain of tokens that has created it. */
-export async function firstCreator({ logins: { credentials, holder } }: CredentialsContext): Promise<string> {
+/** Returns the user at the start of the chain of tokens that the caller acts with, and the ids of those tokens. */
+export async function lineageOf({ logins: { credentials, holder } }: CredentialsContext): Promise<{ creator: string; tokens?: string[] }> {
   const id = sourceIdOf(holder, 'token');
-  const token = id === undefined ? undefined : (await credentials.find('token', id))?.record;
-  return token?.first_creator ?? token?.created_by ?? holder.user;
+  if (id === undefined) return { creator: holder.user };
+  const token = (await credentials.find('token', id))?.record;
+  return { creator: (token && firstCreatorOf(token)) ?? holder.user, tokens: [...(token?.created_with ?? []), id] };
+}
+
+/** Returns the credentials that have not expired, without the invitations and tokens that have ended with their creator, and those. */
+export async function readCredentials({
+  clock,
+  logins: { credentials },
+}: CredentialsContext): Promise<Pick<AccessRecords, 'valid' | 'ended'>> {
+  const [valid, ended]: [Credential[], Credential[]] = [[], []];
+  for (const { record } of await credentials.list()) {
+    if (isExpired(record, clock.now())) continue;
+    const hasCreator = record.type === 'invitation' || (record.type === 'token' && !isOfUser(record));
+    (!hasCreator || (await credentials.current(record)) ? valid : ended).push(record);
+  }
+  return { valid, ended };
+}
+
+/** Returns what has come from the access that a user or a token has just lost. */
+export async function remainingAccess(context: CredentialsContext, withdrawn: Withdrawn): Promise<RemainingAccess> {
+  const { clock, clusterId, logins } = context;
+  const [users, credentials] = await Promise.all([logins.credentials.users.list(), readCredentials(context)]);
+  // The owner of a personal token may not read them.
+  const listed = 'user' in withdrawn ? await readRecords(context, 'client-certificate') : [];
+  const certificates = listed.filter((one) => !isExpired(one, clock.now()));
+  const { certificate, ...remains } = remainsOf(withdrawn, { clusterId, users, certificates, ...credentials });
+  return {
+    tokens: remains.tokens.map((one) => summaryOf(one, logins.holder)),
+    ended_tokens: remains.endedTokens.map(({ user }) => user),
+    users: remains.users,
+    ended_invitations: remains.endedInvitations,
+    ...(certificate !== undefined && { certificate }),
+  };
 }
 
 /** Checks whether the caller has proved its login just now, as `isFreshLogin` defines it. */

@@ -70,6 +70,24 @@ export function holderOfCertificate(client: ClientCertificate, type: 'certificat
   return { user, roles: [{ role }], sources: [`${type}/${fingerprint}`], root_expires_at: end };
 }
 
+/** What the store accepts a caller by. */
+export interface DirectAccess {
+  user: string;
+  certificate?: Pick<ClientCertificate, 'fingerprint_sha256' | 'expires_at'> | undefined;
+  /** The record of that certificate. */
+  listed?: ClientCertificate | undefined;
+  hasPassword: boolean;
+  /** The caller is root on a controller's machine, and so could issue an admin's certificate. */
+  hasCaKeys: boolean;
+}
+
+/** Returns the user and role of direct access. An unlisted certificate or a password gets the least role that can write credentials. */
+export function holderOfDirectAccess({ certificate, hasCaKeys, hasPassword, listed, user }: DirectAccess): Holder {
+  if (!certificate) return { user, roles: [{ role: hasPassword && !hasCaKeys ? 'operator' : 'admin' }], sources: [] };
+  if (listed && !hasCaKeys) return holderOfCertificate(listed);
+  return holderOfCertificate({ ...certificate, user: listed?.user ?? user, role: hasCaKeys ? 'admin' : 'operator' }, 'unlisted');
+}
+
 /** Returns the user and the roles of a credential. No session depends on a link or an invitation, which work only once, or on a password. */
 export function holderOfCredential({ expires_at, groups, id, roles, root_expires_at, sources, type, user }: Credential): Holder {
   const end = type === 'token' ? expires_at : root_expires_at;
@@ -84,6 +102,36 @@ export function holderOfUser({ login_id: login, name, roles }: User): Holder {
 /** Returns the id of the last source of this type; undefined if there is none. */
 export function sourceIdOf({ sources }: Pick<Holder, 'sources'>, type: 'user' | 'token' | 'session'): string | undefined {
   return sources.findLast((source) => source.startsWith(`${type}/`))?.slice(type.length + 1);
+}
+
+/** Returns the fields that bind an invitation to its creator. It outlives only that creator's sessions and passkeys. */
+export function boundToInviter({ groups, root_expires_at: end, sources, user }: Holder): Pick<Credential, 'inviter' | 'root_expires_at'> {
+  const lasting = sources.filter((source) => !/^(session|passkey)\//.test(source));
+  return { inviter: { user, sources: lasting, ...(groups && { groups }) }, ...(end !== undefined && { root_expires_at: end }) };
+}
+
+/** Returns the login that must hold while an invitation is accepted; undefined for any other credential. */
+export function inviterOf({ inviter }: Pick<Credential, 'inviter'>): Holder | undefined {
+  return inviter && { ...inviter, roles: [{ role: 'admin' }] };
+}
+
+/** Returns the fields that bind a pipeline's token to its creator. It ends with a pipeline's token, and outlives all other logins. */
+export function boundToPipeline(holder: Holder): Pick<Holder, 'sources' | 'root_expires_at'> {
+  const { root_expires_at: end, sources } = holder;
+  const tokens = isOfUser(holder) ? [] : sources.filter((source) => source.startsWith('token/'));
+  return { sources: tokens, ...(tokens.length > 0 && end !== undefined && { root_expires_at: end }) };
+}
+
+/** Checks whether a credential or a caller is that of an invited user. */
+export function isOfUser(holder: Pick<Holder, 'sources'>): boolean {
+  return sourceIdOf(holder, 'user') !== undefined;
+}
+
+/** Returns the tokens that have not expired, and whose creating tokens are among `tokens`. */
+export function liveTokens(tokens: readonly Credential[], nowMs: number): Credential[] {
+  const unexpired = tokens.filter((one) => !isExpired(one, nowMs));
+  const known = new Set(unexpired.map(({ id }) => `token/${id}`));
+  return unexpired.filter(({ sources }) => sources.every((source) => !source.startsWith('token/') || known.has(source)));
 }
 
 /** Returns the present roles of a user's credential. A personal token, and what came from it, gets no more than it was created with. */
@@ -116,7 +164,7 @@ export function manages(holder: Holder, roles: readonly RoleBinding[]): boolean 
 export function tokenRefusal(holder: Holder, roles: readonly RoleBinding[]): string | undefined {
   const needed = roles.some(({ role }) => role === 'admin') ? 'admin' : 'operator';
   if (!manages(holder, roles)) return `this token needs the role ${needed} for the cluster, and you are ${describeRoles(holder.roles)}`;
-  // The new one would outlive the revocation of a stolen one.
+  // A stolen token of a lower role must not multiply.
   return sourceIdOf(holder, 'token') !== undefined && !manages(holder, [{ role: 'admin' }])
     ? 'only a token with the role admin may create tokens; log in as a user, or with a certificate or OIDC'
     : undefined;
@@ -155,12 +203,12 @@ export function isBackedBy({ groups = [], roles }: Holder, source: string, recor
 export function makeRoom(existing: readonly Credential[], added: Credential, nowMs: number): Credential[] | string {
   const { type, user } = added;
   const { most, mostOfPerson } = credentialRules[type];
-  const valid = existing.filter((one) => !isExpired(one, nowMs));
+  const valid = type === 'token' ? liveTokens(existing, nowMs) : existing.filter((one) => !isExpired(one, nowMs));
   const own = valid
     .filter((one) => one.user === user && isDirectLogin(one) === isDirectLogin(added))
     .sort((a, b) => b.created_at.localeCompare(a.created_at));
   const displaced = own.slice(mostOfPerson - 1);
   if (displaced.length > 0 && type !== 'session') return `you have ${mostOfPerson} ${type}s already`;
   if (valid.length - displaced.length >= most) return `the cluster has ${most} ${type}s already`;
-  return [...displaced, ...existing.filter((one) => isExpired(one, nowMs))].slice(0, 64);
+  return [...displaced, ...new Set(existing).difference(new Set(valid))].slice(0, 64);
 }

@@ -4,7 +4,7 @@ import { budgetsOf, spend } from './login-budgets.ts';
 
 const hashes = { source: 'aaaa', account: 'bbbb', known: 'cccc' };
 
-test('an attempt counts against its address and its name, or only against a known address', () => {
+test('an attempt counts against its address and its name, or only against a known device', () => {
   const idsOf = (known: string[]) => budgetsOf(hashes, known).map(({ id }) => id);
   assert.deepEqual([idsOf(['cccd']), idsOf(['cccc'])], [['source-aaa', 'account-bbb'], ['known-ccc']]);
 });

@@ -1,9 +1,9 @@
 // Limits logins with a password. Pure.
-// Guarantees: names that exist and names that do not are counted alike, in a fixed number of records. No attempt from another address
-// uses up the budget of an address from which the user has logged in before.
+// Guarantees: names that exist and names that do not are counted alike, in a fixed number of records. Only a device with which the
+// user has logged in before counts against that device's budget, at any address.
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
-/** `burst` attempts at once, then one in `refillMs`. `known`: one user at a known address. */
+/** `burst` attempts at once, then one in `refillMs`. `known`: one user with a known device. */
 const rules = {
   source: { burst: 30, refillMs: 20_000 },
   account: { burst: 10, refillMs: 180_000 },
@@ -19,13 +19,25 @@ export interface Budget {
   refillMs: number;
 }
 
-/** Keyed hashes, in hexadecimal digits, of the client's address, of the name, and of both. */
-export type AttemptHashes = Record<keyof typeof rules, string>;
+/** Keyed hashes, in hexadecimal digits, of the client's address, of the name, and of the name with the device's secret. */
+export interface AttemptHashes {
+  source: string;
+  account: string;
+  /** Absent if the client has sent no such secret. */
+  known?: string;
+}
 
-/** Returns the budgets that an attempt counts against. `knownSources`: those of the user's password, if there is one. */
-export function budgetsOf(hashes: AttemptHashes, knownSources: readonly string[] = []): Budget[] {
-  const types = knownSources.includes(hashes.known) ? (['known'] as const) : (['source', 'account'] as const);
-  return types.map((type) => ({ id: `${type}-${hashes[type].slice(0, 3)}`, ...rules[type] }));
+/** Returns the budgets that an attempt counts against. `knownDevices`: those of the user's password, if there is one. */
+export function budgetsOf({ account, known, source }: AttemptHashes, knownDevices: readonly string[] = []): Budget[] {
+  const budget = (type: keyof typeof rules, hash: string): Budget => ({ id: `${type}-${hash.slice(0, 3)}`, ...rules[type] });
+  return known !== undefined && knownDevices.includes(known)
+    ? [budget('known', known)]
+    : [budget('source', source), budget('account', account)];
+}
+
+/** Returns the known devices after a login with the device of `hashes`: the last eight. */
+export function withDevice({ known }: AttemptHashes, knownDevices: readonly string[] = []): string[] {
+  return [...new Set([known ?? [], knownDevices].flat())].slice(0, 8);
 }
 
 /** Returns when a budget is full again, after one more attempt. If it is used up, returns the milliseconds until it allows one. */

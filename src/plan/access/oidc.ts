@@ -1,5 +1,6 @@
 // Turns the claims of an OpenID Connect provider into a person with roles. Pure.
-// Guarantees: a person without a listed group gets nothing. The name equals that of no certificate or token.
+// Guarantees: a person without a listed group gets nothing. The name equals that of no user, certificate or token, and only a
+// verified address gives a name with `@`.
 import type { OidcSettings } from '#model/core/generated.ts';
 import { type Holder, oidcSource, rolesOfGroups } from './credentials.ts';
 
@@ -21,7 +22,7 @@ export function groupsClaimOf({ groups_claim: claim = 'groups' }: OidcSettings):
 export function admitClaims(settings: OidcSettings, signed: Claims & { sub: string }, info: Claims): Holder | RefusedClaims {
   // At some providers people choose their own address.
   const email = [signed, info].find((one) => one['email_verified'] === true && typeof one['email'] === 'string')?.['email'];
-  const user = `oidc/${(email as string | undefined) ?? signed.sub}`;
+  const user = `oidc/${typeof email === 'string' && email.includes('@') ? email : signed.sub.replaceAll(/[%@]/g, encodeURIComponent)}`;
   const claim = groupsClaimOf(settings);
   const stated = signed[claim] ?? info[claim];
   if (stated === undefined) {

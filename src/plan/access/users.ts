@@ -4,7 +4,7 @@ import type { Credential, User } from '#model/core/generated.ts';
 import { sourceIdOf } from './credentials.ts';
 import { hasRole, type RoleBinding } from './person.ts';
 
-/** `expired`: the invitation was not accepted in time, or the last passkey was deleted. */
+/** `expired`: the invitation has expired or ended before it was accepted, or the last passkey was deleted. */
 export type UserState = 'active' | 'invited' | 'expired' | 'disabled';
 
 export type LoginMethod = 'password' | 'totp' | 'passkey';
@@ -20,6 +20,14 @@ export function isValidName(name: string): boolean {
 export function firstAdminName(systemName = ''): string {
   const name = systemName.toLowerCase().replace(/@.*/, '');
   return isValidName(name) ? name : 'admin';
+}
+
+/** Returns the name of the certificate for the store that `install` gives a user. */
+export function certificateNameOf(name: string): string {
+  return name
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9]+/g, '-')
+    .replaceAll(/^-|-$/g, '');
 }
 
 /** Returns a name for a token that none of `taken` has, such as `deployer-shop-2`. */
@@ -38,7 +46,7 @@ export function methodsOf(login: string | undefined, credentials: readonly Crede
   );
 }
 
-/** Returns the state of a user. `credentials`: those that have not expired, of any users. */
+/** Returns the state of a user. `credentials`: the valid ones, of any users. */
 export function stateOf({ disabled, login_id: login }: User, credentials: readonly Credential[]): UserState {
   if (disabled) return 'disabled';
   if (methodsOf(login, credentials).length > 0) return 'active';

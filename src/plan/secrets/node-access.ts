@@ -1,7 +1,7 @@
 // Decides which logins, secrets of routes and internal certificates a node gets. Pure.
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, IngressTable, Node, Stack } from '#model/core/generated.ts';
-import { secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { proxyKey, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { builderRole } from '#model/stacks/git.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 
@@ -37,6 +37,7 @@ export function routeRefusal({ exists, id, isAlive, table }: RoutingNode, asked:
     return table?.https?.hosts.some(({ host, tls }) => host === asked.host && tls === 'internal')
       ? undefined
       : `the node ${id} has no such host with tls internal`;
+  if (secretKey(asked) === secretKey(proxyKey)) return table?.dashboard ? undefined : `the node ${id} does not serve the dashboard`;
   const isUsed = table?.secrets?.some((one) => secretKey(one) === secretKey(asked) && one.version === asked.version);
   return isUsed ? undefined : `no route of the node ${id} uses this version`;
 }

@@ -20,9 +20,11 @@ import {
   formatSecret,
   type Holder,
   includesRoles,
+  inviterOf,
   isBackedBy,
   isDirectLogin,
   isExpired,
+  isOfUser,
   makeRoom,
   parseSecret,
   rolesOfUser,
@@ -40,7 +42,7 @@ export interface CredentialsOptions extends Omit<ClusterPorts, 'log'> {
   audit: AuditChain;
 }
 
-export interface NewCredential extends Holder, Pick<Credential, 'type' | 'name' | 'passkey' | 'password' | 'created_by' | 'first_creator'> {
+export interface NewCredential extends Omit<Credential, 'id' | 'hash_sha256' | 'created_at' | 'expires_at'> {
   /** By default random. */
   id?: string;
   /** By default the longest of its type. */
@@ -84,7 +86,7 @@ export class Credentials {
 
   /** Returns when the caller's user, or else its token, was created; undefined for other logins. */
   async namedSince(holder: Holder): Promise<string | undefined> {
-    if (sourceIdOf(holder, 'user') !== undefined) return (await this.users.find(holder.user))?.created_at;
+    if (isOfUser(holder)) return (await this.users.find(holder.user))?.created_at;
     const id = sourceIdOf(holder, 'token');
     return id === undefined ? undefined : (await this.find('token', id))?.record.created_at;
   }
@@ -130,10 +132,11 @@ export class Credentials {
     return record && { ...entry, record };
   }
 
-  /** Returns the credential with its present roles; undefined if it has expired, or one of its sources has ended. */
+  /** Returns the credential with its present roles; undefined if it has expired, or one of its sources or its inviter has ended. */
   async current<C extends Holder & Partial<Credential>>(record: C): Promise<C | undefined> {
     const { clock } = this.#options;
-    if (isExpired(record, clock.now())) return undefined;
+    const inviter = inviterOf(record);
+    if (isExpired(record, clock.now()) || (inviter && !(await this.#holds(inviter)))) return undefined;
     const found = await Promise.all(record.sources.map(async (source) => ({ source, ...(await this.#recordsOf(record, source)) })));
     if (!found.every(({ source, ...records }) => isBackedBy(record, source, records, clock.now()))) return undefined;
     const user = found.find((one) => one.user)?.user;
@@ -208,9 +211,14 @@ export class Credentials {
     });
     const guards = await Promise.all(keys.map(async (key) => ({ key, modRevision: (await store.get(key)).kv?.modRevision ?? 0 })));
     // Only now, so that a change between the two reads fails a guard.
-    const current = await this.current(holder);
-    if (!current || !includesRoles(current.roles, holder.roles)) throw changedLogin();
+    if (!(await this.#holds(holder))) throw changedLogin();
     return guards;
+  }
+
+  /** Checks whether a login is still valid, with all its roles. */
+  async #holds(holder: Holder): Promise<boolean> {
+    const current = await this.current(holder);
+    return current !== undefined && includesRoles(current.roles, holder.roles);
   }
 
   async #recordsOf({ user }: Holder, source: string): Promise<SourceRecords> {
@@ -247,7 +255,7 @@ export function changedLogin(): PhotonError {
 function subjectOf({ id, name = id, sources, type, user }: Credential): string {
   if (type === 'invitation' || type === 'password') return `user/${user}`;
   if (type !== 'token') return `${type}/${id}`;
-  return sources.length === 0 ? `api-token/${name}` : `api-token/${user}/${name}`;
+  return isOfUser({ sources }) ? `api-token/${user}/${name}` : `api-token/${name}`;
 }
 
 export function deletionOf({ key, modRevision }: Entry<Credential>): Write {

@@ -72,8 +72,10 @@ export async function startTestApi(controllers = 1, log = silentLog) {
   const send = (path: string, { agent, body, certificate, controller, headers, method }: TestRequest = {}): Promise<IncomingMessage> =>
     new Promise((resolve, reject) => {
       const tls = { ca: authorities.root.certPem, cert: certificate?.certPem, key: certificate?.keyPem, agent: agent ?? false };
+      // Node.js would check the certificate against a Host header.
+      const name = { servername: '' };
       const type = body === undefined ? {} : { 'content-type': 'application/json' };
-      request(url(controller) + path, { ...tls, method, headers: { ...type, ...headers } }, resolve)
+      request(url(controller) + path, { ...tls, ...name, method, headers: { ...type, ...headers } }, resolve)
         .on('error', reject)
         .end(typeof body === 'string' ? body : JSON.stringify(body));
     });

@@ -8,6 +8,7 @@ import type { AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/access/logins.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
+import { proxyKeyHeader } from '#plan/ingress/node/dashboard.ts';
 import type { TestApi, TestRequest } from './api.ts';
 
 type SessionHeaders = Record<'cookie' | typeof sessionKeyHeader, string>;
@@ -24,6 +25,11 @@ export async function post(api: TestApi, path: string, body: unknown, more: Test
     headers: response.headers,
     body: JSON.parse((await text(response)) || '{}') as Record<string, string>,
   };
+}
+
+/** Returns the headers with which the Caddy of this machine proves itself, so that its `x-forwarded-for` counts. */
+export async function caddyHeaders({ apis: [first] }: TestApi): Promise<Record<string, string>> {
+  return { [proxyKeyHeader]: String(await first?.secrets.proxyKey()) };
 }
 
 /** Returns the secret of a new link. */

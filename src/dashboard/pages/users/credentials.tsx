@@ -1,5 +1,5 @@
 // The tables of sessions, passkeys and API tokens, and the form for a new token.
-import type { ReactNode } from 'react';
+import { type ReactNode, useState } from 'react';
 import { Link } from 'wouter';
 import { describeRoles, type Roles } from '#dashboard/api/person.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
@@ -9,6 +9,7 @@ import { CopyField, SelectField, TextField, useFields } from '#dashboard/ui/fiel
 import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { type Column, Table } from '#dashboard/ui/table.tsx';
 import { ctl, flags, printable, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Remaining } from './remaining.tsx';
 
 type Credential = ResultOf<'listSessions'>[number];
 export type Role = Roles[number]['role'];
@@ -42,6 +43,8 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
   // The stream of changes has no credentials.
   const credentials = useOperation(list, {}, { watch: [], everyMs: 5000 });
   const shown = credentials.data?.filter((one) => (user ?? one.user) === one.user);
+  // Not in the dialog, which closes with the row of the token.
+  const [revoked, setRevoked] = useState<ResultOf<'revokeApiToken'>>();
   const ending = ({ id, user: owner, is_current: isCurrent }: Credential) => (
     <Action
       label={wordsOf(verb)}
@@ -53,7 +56,9 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
         { subject: `${type}/${id}`, action: 'delete', notes: [isCurrent ? 'this logs you out' : 'the logins that came from it end too'] },
       ]}
       command={ctl(type, verb, id)}
+      onDone={(ended) => 'remaining' in ended && setRevoked(ended)}
     >
+      {type === 'token' && <p>Its open invitations end with it. If it is a pipeline's, so do the tokens that it has created.</p>}
       {type === 'passkey' && <p>Another user without a password or a second passkey then needs a new invitation.</p>}
     </Action>
   );
@@ -72,6 +77,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
       : [{ title: name, cell: (one) => withCurrent(printable(one.name ?? ''), one) }];
   return (
     <Section title={title} note={shown?.length || undefined} actions={actions}>
+      {revoked && <Remaining name={printable(revoked.name ?? revoked.user)} {...revoked.remaining} />}
       <Loaded query={credentials}>
         {() => (
           <Table

@@ -5,10 +5,11 @@ import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CopyField, TextField } from '#dashboard/ui/fields.tsx';
-import { Empty, Notice, Page } from '#dashboard/ui/layout.tsx';
+import { Empty, Page } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { Command, ctl, flags, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { ctl, flags, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Actor, actorRule, CreateToken, Credentials } from './credentials.tsx';
+import { hasAny, Remaining } from './remaining.tsx';
 import { roleArguments, RoleFields } from './roles.tsx';
 
 type User = ResultOf<'listUsers'>[number];
@@ -160,42 +161,5 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
         />
       )}
     </div>
-  );
-}
-
-function hasAny(remaining: ResultOf<'disableUser'>): boolean {
-  return Object.values(remaining).some(({ length }) => length > 0);
-}
-
-function Remaining({ name, tokens, users, ended_invitations: ended, certificate }: { name: string } & ResultOf<'disableUser'>) {
-  return (
-    <>
-      {ended.length > 0 && (
-        <Notice tone="warn" title={`The open invitations from ${name} have ended`}>
-          <p>Invite these users again: {ended.join(', ')}</p>
-        </Notice>
-      )}
-      {users.length > 0 && (
-        <Notice tone="warn" title={`${name} has invited these users, and so could have set their logins`}>
-          <p>{users.join(', ')}</p>
-        </Notice>
-      )}
-      {tokens.length > 0 && (
-        <Notice tone="warn" title={`${name} has created these tokens, which stay valid`}>
-          {tokens.map(({ id, roles, user }) => (
-            <p key={id}>
-              <code>{user}</code>: {describeRoles(roles)}
-            </p>
-          ))}
-          <p>You can revoke them below, in API tokens.</p>
-        </Notice>
-      )}
-      {certificate && (
-        <Notice tone="warn" title={`The certificate of ${name} for the store stays valid`}>
-          <p>To revoke it, you need a terminal on a controller's machine, as root:</p>
-          <Command text={ctl('store', 'credentials', '--name', certificate, '--revoke')} />
-        </Notice>
-      )}
-    </>
   );
 }

@@ -6,7 +6,7 @@ import { Secret, TOTP } from 'otpauth/slim';
 import { useState } from 'react';
 import { encode } from 'uqr';
 import { type Account, accountPaths, type BrowserSession, type NewPassword, passwordLength } from '#api/people-protocol.ts';
-import { send, sessionKey } from '#dashboard/api/client.ts';
+import { deviceSecret, send, sessionKey } from '#dashboard/api/client.ts';
 import { CheckField, CopyField, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure } from '#dashboard/ui/layout.tsx';
 
@@ -68,7 +68,7 @@ export function PasswordForm({ account, invitation, onDone }: ChangeProps & { ac
       if (password !== repeated) throw new Error('the two passwords differ');
       const totp = isNewTotp ? { seed, code } : false;
       const body: NewPassword = { ...(password !== '' && { password }), ...(usesTotp !== account.has_totp && { totp }) };
-      await save(accountPaths.password, invitation, body);
+      await save(accountPaths.password, invitation, { ...body, device: deviceSecret() });
     },
     onSuccess() {
       reset();

@@ -30,7 +30,7 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(ops.deleteUser(admin, { name: 'anna' }), { code: 'conflict' });
   assert.deepEqual(
     [await ops.disableUser(admin, { name: 'anna' }), await states()],
-    [{ tokens: [], users: [], ended_invitations: [] }, ['disabled']],
+    [{ tokens: [], ended_tokens: [], users: [], ended_invitations: [] }, ['disabled']],
   );
   await ops.deleteUser(admin, { name: 'anna' });
   assert.deepEqual([await states(), await credentials.list()], [[], []]);

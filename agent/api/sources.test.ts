@@ -58,12 +58,19 @@ test('if an instance got a new container, as after a boot, its output has the li
   };
   const nowMs = clock.now();
   container = ['a', 'b'].map((text, at) => ({ ms: nowMs - 2 + at, text }));
-  await logs.keep('web', 'web-0');
+  await logs.keep({ service: 'web', instanceId: 'web-0', stack: 'shop' });
   assert.equal(await textOf({}), 'ab');
   container = ['c', 'd'].map((text, at) => ({ ms: nowMs + 1 + at, text }));
   const after = (ms: number) => ({ after: `${nowMs + ms}.000000000` });
   const queries = [{}, { tail: 1 }, { tail: 3 }, { sinceMs: nowMs - 1 }, after(-2), after(-1), after(1)];
   assert.deepEqual(await Promise.all(queries.map(textOf)), ['abcd', 'd', 'bcd', 'bcd', 'bcd', 'cd', 'd']);
+  const limited: Partial<LogQuery>[] = [
+    { stack: 'shop' },
+    { stack: 'blog' },
+    { stack: 'shop', archived: true },
+    { stack: 'blog', archived: true },
+  ];
+  assert.deepEqual(await Promise.all(limited.map(textOf)), ['abcd', 'cd', 'ab', '']);
   container = [{ ms: nowMs - 7_200_000, text: 'e' }];
   assert.equal(await textOf({}), 'abe', 'the clock was set back');
   const archive = pathsOf(dir).logs;

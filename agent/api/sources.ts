@@ -9,7 +9,7 @@ import { type GoneInstance, type LogItem, type LogQuery, ownPrograms } from '#ap
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import type { LogFiles } from '#agent/processes/log-file.ts';
-import { LogArchive } from '#agent/logs/log-archive.ts';
+import { type Archived, LogArchive } from '#agent/logs/log-archive.ts';
 import type { LogRequest, LogSource } from '#agent/logs/source.ts';
 
 /** Name of the agent's own output among those of processes. */
@@ -36,14 +36,16 @@ export class NodeLogs implements LogSource {
 
   async read(asked: LogRequest, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const { instanceId, query, service } = asked;
-    const readKept = (rest: LogQuery) => this.#archive.read(service, instanceId, rest, signal);
+    const instance = { service, instanceId, stack: query.stack };
+    const readKept = (rest: LogQuery) => this.#archive.read(instance, rest, signal);
+    if (query.archived) return readKept(query);
     const readCurrent = async (rest: LogQuery) => {
       const current = await this.#readCurrent({ ...asked, query: rest }, signal);
       return current && continueAfterRemoval(current, rest, readKept);
     };
-    if (await this.#archive.begins(service, instanceId, query, signal)) {
+    if (await this.#archive.begins(instance, query, signal)) {
       // Until its removal, a container has the same lines as the archive.
-      const kept = await firstLineOf(await this.#archive.readLast(service, instanceId, signal));
+      const kept = await firstLineOf(await this.#archive.readLast(instance, signal));
       if (!kept || !sameJson(kept, await firstLineOf(await readCurrent({ follow: false }))))
         return keptAndCurrent(query, readKept, readCurrent);
     }
@@ -57,8 +59,8 @@ export class NodeLogs implements LogSource {
   }
 
   /** Archives the output of an instance. Call before the container or the process is removed. Never rejects. */
-  keep(service: string, instanceId: string): Promise<void> {
-    return this.#archive.keep(service, instanceId, (query, signal) => this.#readCurrent({ service, instanceId, query }, signal));
+  keep(instance: Archived): Promise<void> {
+    return this.#archive.keep(instance, (query, signal) => this.#readCurrent({ ...instance, query }, signal));
   }
 
   close(): void {

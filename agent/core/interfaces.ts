@@ -112,7 +112,7 @@ export interface AgentInterfaces extends BasePorts {
   /** Identifies the sidecar's build that was installed when this agent started. */
   sidecarProgram?: string;
   /** Keeps the output of an instance before its unit is removed. Never rejects. */
-  keepLogs?: (service: string, instanceId: string) => Promise<void>;
+  keepLogs?: (instance: { service: string; instanceId: string; stack: string | undefined }) => Promise<void>;
   /** Sends output to the cluster's receiver of logs; absent if the agent serves no API. */
   forwarder?: Part & { conditions(): ConditionView[] };
   /** Learns in each pass which instances people can reach through this agent. */

@@ -10,13 +10,25 @@ import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { LogForwarder } from './forwarder.ts';
 
-/** A node with the instance `web-0`, whose file is `lines`, and a receiver that answers with `status`. */
+/** A node with the instance `web-0`, whose file is `lines`, and a receiver that responds with `status`, unless it has a `refusal`. */
 function createNode() {
   const clock = new SimulatedClock();
   const since = timestamp(clock.now());
   const lines: { ms: number; text: string }[] = [];
   const received: LogStream[] = [];
-  const state = { status: 204, read: 0, first: 0, hasFile: true, saved: '', writes: 0, policy: {} as NodePolicy };
+  const refusal = (_streams: readonly LogStream[]): Delivery | undefined => undefined;
+  const state = {
+    status: 204,
+    refusal,
+    delayMs: 0,
+    requests: 0,
+    read: 0,
+    first: 0,
+    hasFile: true,
+    saved: '',
+    writes: 0,
+    policy: {} as NodePolicy,
+  };
   async function* output({ after, follow, sinceMs = 0 }: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
     for (let at = Number(after ?? 0); !signal.aborted && state.hasFile; ) {
       if (at < state.first) yield [{ dropped: true }];
@@ -28,7 +40,7 @@ function createNode() {
       if (!line) await clock.sleep(200, signal).catch(() => undefined);
     }
   }
-  const start = () =>
+  const create = () =>
     new LogForwarder({
       clock,
       log: silentLog,
@@ -41,8 +53,11 @@ function createNode() {
       },
       logs: { read: async ({ query }, signal) => (state.hasFile ? output(query, signal) : undefined), gone: async () => [] },
       async send(streams): Promise<Delivery> {
-        if (state.status === 204) received.push(...streams);
-        return deliveryOf(state.status);
+        state.requests++;
+        if (state.delayMs > 0) await clock.sleep(state.delayMs);
+        const delivery = state.refusal(streams) ?? deliveryOf(state.status);
+        if (delivery.problem === undefined) received.push(...streams);
+        return delivery;
       },
     });
   const pass = (unit: 'exited' | 'gone' | 'running', setting: object = { log_forwarding: { since } }) => {
@@ -50,19 +65,27 @@ function createNode() {
     const work = unit === 'gone' ? [] : [{ assignment, unit: { known: true, value: { state: unit } } }];
     return { reading: { meta: { record: setting } }, work } as unknown as PassResult;
   };
+  /** Starts an agent, which finds the instance in this state. */
+  const start = async (unit: Parameters<typeof pass>[0] = 'running'): Promise<LogForwarder> => {
+    const forwarder = create();
+    await forwarder.follow(pass(unit));
+    return forwarder;
+  };
   const write = (...texts: string[]): void => void lines.push(...texts.map((text) => ({ ms: clock.now(), text })));
-  const texts = (): string[] => received.flatMap(({ values }) => values.map(([, text]) => text));
+  const texts = (): string[] => textsOf(received.filter(({ stream }) => stream['service'] === 'web'));
   return { clock, lines, received, state, start, pass, write, texts };
 }
 
+const textsOf = (streams: readonly LogStream[]): string[] => streams.flatMap(({ values }) => values.map(([, text]) => text));
+const longLines = (count: number): string[] => Array.from({ length: count }, (_, at) => `${at} `.padEnd(10_000, 'x'));
 const reasonsOf = (forwarder: LogForwarder): string[] => forwarder.conditions().map(({ reason }) => reason);
 
 test('lines from the time of the setting on arrive with labels and distinct times, and an idle node writes nothing', async () => {
-  const { clock, lines, pass, received, start, state, write } = createNode();
-  const [forwarder, ns] = [start(), BigInt(clock.now()) * 1_000_000n];
+  const { clock, lines, received, start, state, write } = createNode();
+  const ns = BigInt(clock.now()) * 1_000_000n;
   lines.push({ ms: clock.now() - 1, text: 'earlier' });
   write('same', 'same');
-  await forwarder.follow(pass('running'));
+  const forwarder = await start();
   await clock.advance(20_000);
   const values = [ns, ns + 1n].map((one) => [`${one}`, 'same']);
   assert.deepEqual(received, [{ stream: { service: 'web', instance: 'web-0', stack: 'shop' }, values }]);
@@ -72,11 +95,10 @@ test('lines from the time of the setting on arrive with labels and distinct time
 });
 
 test('a receiver that fails stops the reading and is a problem, and later gets each line once, even after a restart and a removal', async () => {
-  const { clock, pass, start, state, texts, write } = createNode();
-  const all = Array.from({ length: 500 }, (_, at) => `${at} `.padEnd(10_000, 'x'));
-  const first = start();
+  const { clock, start, state, texts, write } = createNode();
+  const all = longLines(500);
   write(...all.slice(0, 10));
-  await first.follow(pass('running'));
+  const first = await start();
   await clock.advance(5000);
   state.status = 503;
   write(...all.slice(10));
@@ -86,8 +108,7 @@ test('a receiver that fails stops the reading and is a problem, and later gets e
   assert.deepEqual(reasonsOf(first), ['log_forwarding_failed']);
   assert.ok(state.read <= 12 + (2 * batchBytes) / 10_000, `${state.read} lines were read`);
   await first.close();
-  const second = start();
-  await second.follow(pass('gone'));
+  const second = await start('gone');
   await clock.advance(60_000);
   state.status = 204;
   await clock.advance(60_000);
@@ -96,36 +117,87 @@ test('a receiver that fails stops the reading and is a problem, and later gets e
   assert.equal(clock.pending, 0);
 });
 
-test('lines that are refused for good, rotated away or deleted are a problem for an hour, and later lines arrive', async () => {
-  const losses = [{ status: 400 }, { first: 2 }, { hasFile: false }];
-  for (const loss of losses) {
-    const { clock, pass, start, state, texts, write } = createNode();
-    const first = start();
+test('lines that are refused for good, rotated away or deleted are a problem for an hour, even after a restart, and later lines arrive', async () => {
+  const refusal = (streams: readonly LogStream[]) => (textsOf(streams).includes('lost') ? deliveryOf(400) : undefined);
+  for (const loss of [{ refusal }, { first: 2 }, { hasFile: false }]) {
+    const { clock, start, state, texts, write } = createNode();
+    const reasonsAfterRun = async (ms: number): Promise<string[]> => {
+      const forwarder = await start(state.hasFile ? 'exited' : 'gone');
+      await clock.advance(ms);
+      const reasons = reasonsOf(forwarder);
+      await forwarder.close();
+      return reasons;
+    };
     write('one');
-    await first.follow(pass('running'));
-    await clock.advance(5000);
-    await first.close();
-    write('lost');
+    assert.deepEqual(await reasonsAfterRun(15_000), []);
+    write('lost', 'three');
     Object.assign(state, loss);
-    const second = start();
-    await second.follow(pass(state.hasFile ? 'exited' : 'gone'));
-    await clock.advance(5000);
-    assert.deepEqual(reasonsOf(second), ['logs_lost']);
-    Object.assign(state, { status: 204 });
-    write('three');
-    if (!('hasFile' in loss)) await second.follow(pass('running'));
-    await clock.advance(5000);
+    assert.deepEqual(await reasonsAfterRun(15_000), ['logs_lost']);
     assert.deepEqual(texts(), 'hasFile' in loss ? ['one'] : ['one', 'three']);
-    await second.follow(pass('exited'));
-    await clock.advance(3_600_000);
-    assert.deepEqual(reasonsOf(second), []);
-    await second.close();
+    assert.deepEqual(await reasonsAfterRun(3_500_000), ['logs_lost']);
+    assert.deepEqual(await reasonsAfterRun(100_000), []);
   }
+});
+
+test('a receiver with a small limit for bodies gets each line once and in order', async () => {
+  for (const status of [400, 413]) {
+    const { clock, start, state, texts, write } = createNode();
+    state.refusal = (streams) => (JSON.stringify(streams).length > 32_000 ? deliveryOf(status) : undefined);
+    write(...longLines(120));
+    const forwarder = await start();
+    await clock.advance(10_000);
+    assert.deepEqual([texts(), reasonsOf(forwarder)], [longLines(120), []]);
+    await forwarder.close();
+  }
+});
+
+test('a receiver that refuses everything loses no line, even if it recovers just before a test line', async () => {
+  for (const refusal of [deliveryOf(400), deliveryOf(413), deliveryOf(400, 'has timestamp too new'), deliveryOf(260)]) {
+    const { clock, start, state, texts, write } = createNode();
+    state.refusal = () => refusal;
+    write(...longLines(120));
+    const forwarder = await start();
+    await clock.advance(120_000);
+    assert.deepEqual(reasonsOf(forwarder), ['log_forwarding_failed']);
+    const recoversAfter = state.requests + 1;
+    state.refusal = () => (state.requests > recoversAfter ? undefined : refusal);
+    await clock.advance(120_000);
+    assert.deepEqual([texts(), reasonsOf(forwarder)], [longLines(120), []]);
+    await forwarder.close();
+  }
+});
+
+test('a batch of which the receiver has kept the valid lines is a loss, and is not split', async () => {
+  const { clock, received, start, state, write } = createNode();
+  state.refusal = (streams) => (textsOf(streams).includes('old') ? deliveryOf(400, 'has timestamp too old') : undefined);
+  write(...Array.from({ length: 1000 }, () => 'old'));
+  const forwarder = await start();
+  await clock.advance(60_000);
+  assert.deepEqual([state.requests, reasonsOf(forwarder)], [3, ['logs_lost']]);
+  assert.deepEqual(
+    received.map(({ stream }) => stream),
+    [{ program: 'log-forwarding' }],
+  );
+  await forwarder.close();
+});
+
+test('a node that is behind a slow receiver says so until it has caught up', async () => {
+  const { clock, start, state, texts, write } = createNode();
+  state.delayMs = 9000;
+  write(...longLines(2500));
+  const forwarder = await start('exited');
+  await clock.advance(290_000);
+  assert.deepEqual(reasonsOf(forwarder), []);
+  await clock.advance(20_000);
+  assert.match(forwarder.conditions()[0]?.message ?? '', /more than 5 minutes behind/);
+  await clock.advance(200_000);
+  assert.deepEqual([texts().length, reasonsOf(forwarder)], [2500, []]);
+  await forwarder.close();
 });
 
 test("nothing is sent without the setting or against the node's policy, and an unreachable store changes nothing", async () => {
   const { clock, pass, start, state, texts, write } = createNode();
-  const forwarder = start();
+  const forwarder = await start();
   const sent = async (given: PassResult): Promise<number> => {
     await forwarder.follow(given);
     write('line');

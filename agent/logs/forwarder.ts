@@ -1,6 +1,7 @@
 // Sends the output of this node's instances and programs to the cluster's receiver of logs, through a controller (ADR 42).
 // Guarantees: reads files that apps write anyway, so no receiver delays an app. Keeps two batches in memory, and one chunk of each open
-// file. Sends each line at least once: after a crash of the agent, those of the last seconds again. Known losses are a condition.
+// file. Sends each line at least once: after a crash of the agent, those of the last seconds again. Known losses and delays
+// are conditions. A receiver that refuses everything loses nothing.
 import PQueue from 'p-queue';
 import { type LogLine, ownPrograms } from '#api/agent-protocol.ts';
 import type { AgentPaths } from '#agent/config/config.ts';
@@ -9,11 +10,19 @@ import type { LocalPolicy } from '#agent/core/policy.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
-import type { logReasons } from '#model/logs/reasons.ts';
 import { actionBackoff, pauseMs } from '#plan/core/backoff.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
-import { batchBytes, type Delivery, type LogStream, nanosecondsOf } from '#plan/logs/forwarding.ts';
+import {
+  batchBytes,
+  delayOf,
+  type Delivery,
+  halvesOf,
+  type LogStream,
+  nanosecondsOf,
+  stepAfter,
+  testStream,
+} from '#plan/logs/forwarding.ts';
 import type { BasePorts, Timer } from '#platform/ports.ts';
 import type { StateFiles } from '#platform/system/state-files.ts';
 import { repeat } from '#platform/time/periodic.ts';
@@ -53,11 +62,21 @@ interface Source extends SavedSource {
   isBehind?: boolean;
   /** It may have new lines that no reader is going to see. */
   isDue?: boolean;
+  /** While it waits for room in the batch: the time of its next line, or else since when it waits. */
+  waitsSinceMs?: number | undefined;
   /** Set while it is read; ends the current request. */
   reader?: AbortController | undefined;
 }
 
-type Batch = Map<Source, { values: LogStream['values']; end: Position }>;
+/** The content of the file `forwardedLogs`. */
+interface Saved {
+  since: string;
+  sources: SavedSource[];
+  /** `atMs`: of the last loss, in ms since 1970. */
+  loss?: { problem: string; atMs: number } | undefined;
+}
+
+type Batch = Map<Source, { values: LogStream['values']; firstMs: number; end: Position }>;
 
 /** Each batch costs a controller a TLS handshake. */
 const sendEveryMs = 3000;
@@ -113,10 +132,11 @@ class Forwarder {
   #bytes = 0;
   /** Resolves when the batch is taken. */
   #taken = Promise.withResolvers<void>();
-  #isSending = false;
+  /** The batch that is under way. */
+  #sending: Batch | undefined;
   #savedText = '';
   #failure: string | undefined;
-  #loss: { problem: string; atMs: number } | undefined;
+  #loss: Saved['loss'];
 
   constructor(options: ForwarderOptions, since: string) {
     this.#options = options;
@@ -125,11 +145,13 @@ class Forwarder {
 
   async start(): Promise<this> {
     const { clock, files, paths } = this.#options;
-    const parse = (text: string): Source[] => {
-      const { since, sources } = JSON.parse(text) as { since: string; sources: SavedSource[] };
-      return since === this.since ? sources.map((one) => ({ ...one, read: one.sent, isBehind: true })) : [];
+    const parse = (text: string): { sources: Source[]; loss: Saved['loss'] } | undefined => {
+      const { loss, since, sources } = JSON.parse(text) as Saved;
+      return since === this.since ? { sources: sources.map((one) => ({ ...one, read: one.sent, isBehind: true })), loss } : undefined;
     };
-    for (const one of (await files.readAs(paths.forwardedLogs, parse)) ?? []) this.#sources.set(`${one.service}/${one.id}`, one);
+    const saved = await files.readAs(paths.forwardedLogs, parse);
+    for (const one of saved?.sources ?? []) this.#sources.set(`${one.service}/${one.id}`, one);
+    this.#loss = saved?.loss;
     await this.#followPrograms();
     this.#timers = [
       repeat(clock, sendEveryMs, 'log_forwarding', () => this.#send()),
@@ -153,9 +175,13 @@ class Forwarder {
   }
 
   conditions(): ConditionView[] {
-    const conditionOf = (type: keyof typeof logReasons, problem: string | undefined): ConditionView[] =>
-      problem === undefined ? [] : [{ type, ...explain(type, { problem }) }];
-    return [...conditionOf('log_forwarding_failed', this.#failure), ...conditionOf('logs_lost', this.#recentLoss())];
+    const [failure, loss] = [this.#failure, this.#recentLoss()];
+    const delay = failure === undefined ? delayOf(this.#options.clock.now() - this.#oldestUnsentMs()) : undefined;
+    return [
+      ...(failure === undefined ? [] : [{ type: 'log_forwarding_failed', ...explain('log_forwarding_failed', { problem: failure }) }]),
+      ...(delay === undefined ? [] : [{ type: 'logs_late', ...explain('logs_late', { delay }) }]),
+      ...(loss === undefined ? [] : [{ type: 'logs_lost', ...explain('logs_lost', { problem: loss }) }]),
+    ];
   }
 
   async close(): Promise<void> {
@@ -164,6 +190,14 @@ class Forwarder {
     for (const { reader } of this.#sources.values()) reader?.abort();
     for (const timer of this.#timers) timer.cancel();
     await this.#save();
+  }
+
+  /** Returns the time of the oldest line that is known to wait, in ms since 1970; infinite if there is none. */
+  #oldestUnsentMs(): number {
+    let oldestMs = Infinity;
+    for (const { firstMs } of [...this.#batch.values(), ...(this.#sending?.values() ?? [])]) oldestMs = Math.min(oldestMs, firstMs);
+    for (const { waitsSinceMs = Infinity } of this.#sources.values()) oldestMs = Math.min(oldestMs, waitsSinceMs);
+    return oldestMs;
   }
 
   async #followPrograms(): Promise<void> {
@@ -201,7 +235,9 @@ class Forwarder {
     for (let failures = 0; source.isDue && !signal.aborted; ) {
       source.reader = new AbortController();
       source.isBehind ||= this.#isFull();
+      source.waitsSinceMs = clock.now();
       while (this.#isFull()) await this.#taken.promise;
+      source.waitsSinceMs = undefined;
       const { isBehind } = source;
       source.isDue = source.isBehind = false;
       const read = () => this.#read(source);
@@ -233,7 +269,9 @@ class Forwarder {
       for await (const items of found ?? []) {
         const beganMs = clock.monotonic();
         for (const item of items) {
+          if (this.#isFull()) source.waitsSinceMs = 'time' in item ? parseTimestamp(item.time) : undefined;
           while (this.#isFull()) await this.#taken.promise;
+          source.waitsSinceMs = undefined;
           if ('text' in item) this.#add(source, item);
           else if ('dropped' in item) this.#lose(`lines of ${source.id} were deleted before they were sent`);
         }
@@ -253,11 +291,12 @@ class Forwarder {
   }
 
   #add(source: Source, { at, text, time }: LogLine): void {
-    const end = (source.read = { after: at, ns: nanosecondsOf(parseTimestamp(time) ?? 0, source.read?.ns) });
+    const ms = parseTimestamp(time) ?? 0;
+    const end = (source.read = { after: at, ns: nanosecondsOf(ms, source.read?.ns) });
     const line: LogStream['values'][number] = [end.ns, text];
-    const values = this.#batch.get(source)?.values ?? [];
+    const { firstMs = ms, values = [] } = this.#batch.get(source) ?? {};
     values.push(line);
-    this.#batch.set(source, { values, end });
+    this.#batch.set(source, { values, firstMs, end });
     // The first line also counts the labels.
     this.#bytes += Buffer.byteLength(JSON.stringify(line)) + (values.length === 1 ? 300 : 1);
     if (this.#isFull()) void this.#send();
@@ -265,55 +304,75 @@ class Forwarder {
 
   /** Sends the batch, and further ones as long as they are full. Never rejects. */
   async #send(): Promise<void> {
-    if (this.#isSending || this.#batch.size === 0) return;
-    this.#isSending = true;
+    if (this.#sending || this.#batch.size === 0) return;
     do {
-      const batch = this.#batch;
+      const batch = (this.#sending = this.#batch);
       this.#taken.resolve();
       [this.#batch, this.#bytes, this.#taken] = [new Map(), 0, Promise.withResolvers()];
       if (!(await this.#deliver([...batch].map(([source, { values }]) => ({ stream: labelsOf(source), values }))))) return;
       for (const [source, { end }] of batch) source.sent = end;
     } while (this.#isFull());
-    this.#isSending = false;
+    this.#sending = undefined;
   }
 
-  /** Repeats a batch until the receiver has it or refuses it for good. Returns false if forwarding stops before. */
+  /** Repeats a batch until the receiver has each line or refuses it for good. Returns false if forwarding stops before. */
   async #deliver(streams: readonly LogStream[]): Promise<boolean> {
-    const { clock, log, random, send } = this.#options;
+    const { clock, log, random } = this.#options;
     const { signal } = this.#stop;
     for (let failures = 1; !signal.aborted; failures++) {
-      const { is_final: isFinal, problem } = await send(streams).catch((err: unknown): Delivery => {
-        if (failures === reportedAfterFailures) log.warn({ err }, 'could not send logs to a controller');
-        // The message differs in each attempt.
-        return { problem: `no controller accepted them (${asPhotonError(err).code})` };
-      });
-      const isDone = problem === undefined || isFinal === true;
-      if (isFinal) this.#lose(`${problem}, as for lines that are too old or too long`);
-      const failure = isDone || failures < reportedAfterFailures ? undefined : problem;
-      if (failure !== undefined && failure !== this.#failure) log.warn({}, `could not forward logs: ${failure}`);
-      this.#failure = failure;
-      if (isDone) return true;
+      const { problem, step } = await this.#attempt(streams, failures === reportedAfterFailures);
+      if (step === 'split') {
+        const [first, second] = halvesOf(streams);
+        return (await this.#deliver(first)) && this.#deliver(second);
+      }
+      if (step === 'discard') this.#lose(`${problem}, as for lines that are too old or too long`);
+      if (step !== 'retry') {
+        this.#failure = undefined;
+        return true;
+      }
+      if (failures >= reportedAfterFailures && problem !== this.#failure) {
+        log.warn({}, `could not forward logs: ${problem}`);
+        this.#failure = problem;
+      }
       await clock.sleep(pauseMs(actionBackoff, failures, random.next()), signal).catch(() => undefined);
     }
     return false;
   }
 
+  /** Sends a batch. If the receiver refuses its lines, sends a test line and the batch again. Never rejects. */
+  async #attempt(streams: readonly LogStream[], logsErrors: boolean): Promise<Delivery & { step: ReturnType<typeof stepAfter> }> {
+    const { clock, log, send } = this.#options;
+    const push = (some: readonly LogStream[]): Promise<Delivery> =>
+      send(some).catch((err: unknown) => {
+        if (logsErrors) log.warn({ err }, 'could not send logs to a controller');
+        // The message differs in each attempt.
+        return { problem: `no controller accepted them (${asPhotonError(err).code})` };
+      });
+    for (let isTested = false; ; isTested = true) {
+      const delivery = await push(streams);
+      const step = stepAfter(delivery, streams, isTested);
+      if (step !== 'test') return { ...delivery, step };
+      const test = await push([testStream(clock.now())]);
+      if (test.problem !== undefined) return { ...test, step: 'retry' };
+    }
+  }
+
   /** Keeps the first cause of an hour: each other text would be a write to the store. */
   #lose(problem: string): void {
-    this.#loss = { problem: this.#recentLoss() ?? problem, atMs: this.#options.clock.monotonic() };
+    this.#loss = { problem: this.#recentLoss() ?? problem, atMs: this.#options.clock.now() };
   }
 
   #recentLoss(): string | undefined {
-    return this.#loss && this.#options.clock.monotonic() - this.#loss.atMs < lossShownMs ? this.#loss.problem : undefined;
+    return this.#loss && Math.abs(this.#options.clock.now() - this.#loss.atMs) < lossShownMs ? this.#loss.problem : undefined;
   }
 
-  /** Saves the positions if they have changed, and forgets the sources that are gone and sent. Never rejects. */
+  /** Saves the positions and the last loss if they have changed, and forgets the sources that are gone and sent. Never rejects. */
   async #save(): Promise<void> {
     const { files, log, paths } = this.#options;
     for (const [name, { isGone, read, reader, sent }] of this.#sources)
       if (isGone && !reader && read === sent && !this.#stop.signal.aborted) this.#sources.delete(name);
     const sources = [...this.#sources.values()].map(({ id, sent, service, stack }): SavedSource => ({ service, id, stack, sent }));
-    const text = JSON.stringify({ since: this.since, sources });
+    const text = JSON.stringify({ since: this.since, sources, loss: this.#loss } satisfies Saved);
     if (text === this.#savedText) return;
     this.#savedText = text;
     await this.#saves

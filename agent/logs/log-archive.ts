@@ -13,7 +13,7 @@ import type { Clock, Log } from '#platform/ports.ts';
 import { makeDirectory } from '#platform/system/files.ts';
 import { Slices } from '#platform/time/time-slices.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import type { GoneInstance, LogItem, LogQuery } from '#api/agent-protocol.ts';
+import { type GoneInstance, goneNamesOf, type LogItem, type LogQuery } from '#api/agent-protocol.ts';
 import { isBefore, positionOf } from '#plan/logs/docker-frames.ts';
 import { type ArchivedFile, filesToDelete } from '#plan/logs/retention.ts';
 
@@ -25,13 +25,16 @@ export interface LogArchiveOptions {
   log: Log;
 }
 
+/** An instance in the archive. A reader that names a stack gets only the output that was archived with it. */
+export type Archived = Pick<ArchivedFile, 'instanceId' | 'service' | 'stack'>;
+
 /** Reads the current output of an instance; undefined if there is none. */
 type Reader = (query: LogQuery, signal: AbortSignal) => Promise<AsyncIterable<LogItem[]> | undefined>;
 
 const patienceMs = 30_000;
 const batchLines = 200;
-/** `SERVICE~INSTANCE~STARTED~ENDED.gz`, with the time of the earliest line and the end in ms since 1970. */
-const namePattern = /^([a-z0-9-]+)~([a-z0-9-]+)~(?:(\d+)~)?(\d+)\.gz$/;
+/** `SERVICE~INSTANCE~STACK~STARTED~ENDED.gz`, with the time of the earliest line and the end in ms since 1970. The stack may be empty. */
+const namePattern = /^([a-z0-9-]+)~([a-z0-9-]+)~([a-z0-9-]+)?~(\d+)~(\d+)\.gz$/;
 const incompletePattern = /~(\d+)\.gz\.tmp$/;
 
 export class LogArchive {
@@ -45,13 +48,13 @@ export class LogArchive {
   }
 
   /** Archives the output of an instance. Never rejects. Without space or time, the output is lost. */
-  async keep(service: string, instanceId: string, read: Reader): Promise<void> {
+  async keep({ instanceId, service, stack = '' }: Archived, read: Reader): Promise<void> {
     const { clock, dir, keepBytes, log } = this.#options;
     if (keepBytes === 0) return;
     const late = new AbortController();
     const timer = clock.after(patienceMs, () => late.abort());
     const endedMs = clock.now();
-    const pathOf = (startedMs: number): string => join(dir, `${service}~${instanceId}~${startedMs}~${endedMs}.gz`);
+    const pathOf = (startedMs: number): string => join(dir, `${service}~${instanceId}~${stack}~${startedMs}~${endedMs}.gz`);
     try {
       await this.#turns.add(() => this.#write(pathOf, endedMs, read, late.signal), { signal: late.signal });
     } catch (thrown) {
@@ -63,32 +66,33 @@ export class LogArchive {
   }
 
   /** Returns the archived output of an instance; undefined if there is none. */
-  async read(service: string, instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
-    const files = await this.#filesOf(service, instanceId);
+  async read(instance: Archived, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
+    const files = await this.#filesOf(instance);
     return files.length === 0 ? undefined : this.#items(files, query, signal);
   }
 
   /** Checks whether a query begins in the archived output of an instance. */
-  async begins(service: string, instanceId: string, { after, sinceMs = 0 }: LogQuery, signal: AbortSignal): Promise<boolean> {
+  async begins(instance: Archived, { after, sinceMs = 0 }: LogQuery, signal: AbortSignal): Promise<boolean> {
     const isInRange = ({ endedMs }: ArchivedFile): boolean => endedMs >= sinceMs && !isBefore(positionOf(endedMs + 1), after ?? '');
-    const files = (await this.#filesOf(service, instanceId)).filter(isInRange);
+    const files = (await this.#filesOf(instance)).filter(isInRange);
     if (after === undefined) return files.length > 0;
     for await (const items of this.#read(files, signal)) if (items.some((item) => 'at' in item && item.at === after)) return true;
     return false;
   }
 
   /** Returns the output of the last container or process of an instance. */
-  async readLast(service: string, instanceId: string, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]>> {
-    return this.#read((await this.#filesOf(service, instanceId)).slice(-1), signal);
+  async readLast(instance: Archived, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]>> {
+    return this.#read((await this.#filesOf(instance)).slice(-1), signal);
   }
 
-  /** Returns the instances in the archive with these names, and those of the services with these names. */
+  /** Returns the instances in the archive that have one of these names, as in `goneNamesOf`. */
   async list(names: readonly string[]): Promise<GoneInstance[]> {
-    const files = await this.#files(({ instanceId, service }) => names.includes(service) || names.includes(instanceId));
+    const files = await this.#files((one) => goneNamesOf(identityOf(one)).some((name) => names.includes(name)));
     const found = new Map<string, GoneInstance>();
-    for (const { endedMs, instanceId, service, startedMs } of files) {
+    for (const file of files) {
+      const { endedMs, instanceId, startedMs } = file;
       const startedAt = found.get(instanceId)?.started_at ?? timestamp(startedMs);
-      found.set(instanceId, { service, instance_id: instanceId, started_at: startedAt, ended_at: timestamp(endedMs) });
+      found.set(instanceId, { ...identityOf(file), started_at: startedAt, ended_at: timestamp(endedMs) });
     }
     return [...found.values()];
   }
@@ -183,20 +187,26 @@ export class LogArchive {
     }
   }
 
-  #filesOf(service: string, instanceId: string): Promise<ArchivedFile[]> {
-    return this.#files((one) => one.service === service && one.instanceId === instanceId);
+  #filesOf({ instanceId, service, stack }: Archived): Promise<ArchivedFile[]> {
+    return this.#files((one) => one.service === service && one.instanceId === instanceId && (stack === undefined || one.stack === stack));
   }
 
   /** Lists files, the oldest first. */
-  async #files(isRequested = (_: Pick<ArchivedFile, 'instanceId' | 'service'>) => true): Promise<ArchivedFile[]> {
+  async #files(isRequested = (_: Archived) => true): Promise<ArchivedFile[]> {
     const names = await readdir(this.#options.dir).catch(() => []);
     const found = names.map(async (name) => {
-      const [, service, instanceId, started = 0, ended] = namePattern.exec(name) ?? [];
-      if (service === undefined || instanceId === undefined || !isRequested({ service, instanceId })) return [];
+      const [, service, instanceId, stack, started, ended] = namePattern.exec(name) ?? [];
+      if (service === undefined || instanceId === undefined || !isRequested({ service, instanceId, stack })) return [];
       const path = join(this.#options.dir, name);
       const size = (await stat(path).catch(() => undefined))?.size;
-      return size === undefined ? [] : [{ path, service, instanceId, startedMs: Number(started), endedMs: Number(ended), bytes: size }];
+      return size === undefined
+        ? []
+        : [{ path, service, instanceId, stack, startedMs: Number(started), endedMs: Number(ended), bytes: size }];
     });
     return (await Promise.all(found)).flat().sort((a, b) => a.endedMs - b.endedMs);
   }
+}
+
+function identityOf({ instanceId, service, stack }: Archived): Pick<GoneInstance, 'instance_id' | 'service' | 'stack'> {
+  return { service, instance_id: instanceId, ...(stack !== undefined && { stack }) };
 }

@@ -175,9 +175,9 @@ function unitHandlers(context: ApplyContext) {
     },
     pre_stop: ({ service, instance, unit, target }) => Promise.resolve(hooks.begin(`${service}/${instance}`, unit, target)),
     stop_unit: ({ driver, unit, signal, timeoutS }) => engine(driver).stop(unit, signal, timeoutS),
-    remove_unit: async ({ driver, unit, service, instance }) => {
+    remove_unit: async ({ driver, unit, service, instance, stack }) => {
       // Only once, also if the removal is repeated.
-      if (!kept.has(unit)) await interfaces.keepLogs?.(service, instance);
+      if (!kept.has(unit)) await interfaces.keepLogs?.({ service, instanceId: instance, stack });
       kept.add(unit);
       await engine(driver).remove(unit);
       kept.delete(unit);

@@ -1,15 +1,18 @@
 // Sends lines to the cluster's receiver of logs.
-// Guarantees: ends by a deadline, and follows no redirect. The result has nothing of the URL or of the receiver's answer.
+// Guarantees: ends by a deadline, and follows no redirect. The result has nothing of the URL or of the receiver's response.
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
 import { PhotonError } from '#model/core/errors.ts';
-import { type Delivery, deliveryMs, deliveryOf, type LogReceiver, type LogStream, nanosecondsOf } from '#plan/logs/forwarding.ts';
-import { openResponse } from '#platform/net/http-request.ts';
+import { batchBytes, type Delivery, deliveryMs, deliveryOf, type LogReceiver, type LogStream, testStream } from '#plan/logs/forwarding.ts';
+import { openResponse, readBody } from '#platform/net/http-request.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import { agentFor, knownCas } from '#registry/client.ts';
 
 /** Created once: parsing all CAs would block the event loop for each batch. */
 let trusted: SecureContext | undefined;
+
+/** Of the body of a refusal. A longer one counts as empty, and the agent then sends fewer lines at once. */
+const reasonBounds = { timeoutMs: 3000, largestAnswer: batchBytes };
 
 /** Sends one batch. `receiver`: the value of its secret. Never rejects. */
 export async function pushLogs(receiver: Buffer, streams: readonly LogStream[]): Promise<Delivery> {
@@ -19,8 +22,9 @@ export async function pushLogs(receiver: Buffer, streams: readonly LogStream[]):
     const tls = url.protocol === 'https:' && { agent: agentFor(url), secureContext: (trusted ??= createSecureContext({ ca: knownCas() })) };
     const request = { ...urlToHttpOptions(url), ...tls, method: 'POST', headers };
     const { response } = await openResponse(request, deliveryMs, JSON.stringify({ streams }));
+    const reasons = response.statusCode === 400 ? await readBody(response, reasonBounds).catch(() => '') : '';
     response.destroy();
-    return deliveryOf(response.statusCode ?? 0);
+    return deliveryOf(response.statusCode ?? 0, reasons);
   } catch (thrown) {
     return { problem: `the connection to the receiver failed (${(thrown as NodeJS.ErrnoException).code ?? 'unknown error'})` };
   }
@@ -28,8 +32,8 @@ export async function pushLogs(receiver: Buffer, streams: readonly LogStream[]):
 
 /** Sends a test line. Throws `invalid_argument` unless the receiver accepts it. */
 export async function checkReceiver({ clock, clusterId }: Pick<ClusterPorts, 'clock' | 'clusterId'>, receiver: Buffer): Promise<void> {
-  const line: LogStream['values'][number] = [nanosecondsOf(Math.floor(clock.now())), 'test of log forwarding'];
-  const { problem } = await pushLogs(receiver, [{ stream: { cluster: clusterId, program: 'controller' }, values: [line] }]);
+  const { stream, values } = testStream(clock.now());
+  const { problem } = await pushLogs(receiver, [{ stream: { ...stream, cluster: clusterId }, values }]);
   if (problem === undefined) return;
   throw new PhotonError('invalid_argument', `could not send a test line: ${problem}; nothing was written`, {
     next: 'Check the login, and that the controllers reach the URL. It ends in /loki/api/v1/push for Loki, and in /insert/loki/api/v1/push for VictoriaLogs',

@@ -1,9 +1,5 @@
 // What operators and nodes can do with the receiver of logs, on the real API with a store in memory.
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { sendLogBatch } from '#api/signer-client.ts';
 import { startTestApi } from '#controller/api/people/testing/api.ts';
@@ -12,23 +8,21 @@ import { keyOf } from '#model/core/keys.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { LogStream } from '#plan/logs/forwarding.ts';
+import { startReceiver } from './testing/receiver.ts';
 
 test('only an operator sets a receiver that accepts a line, and a node neither learns its login nor speaks as another node', async (t) => {
   const api = await startTestApi();
   const requests: { headers: object; body: unknown }[] = [];
   let answer = Promise.resolve(401);
-  const receiver = createServer((request, response) => {
-    void json(request).then(async (body) => {
-      requests.push({ headers: request.headers, body });
-      response.writeHead(await answer).end('swordfish');
-    });
+  const origin = await startReceiver(t, async ({ headers }, body) => {
+    requests.push({ headers, body });
+    return [await answer, 'swordfish has timestamp too old'];
   });
-  t.after(() => (receiver.close(), api.close()));
-  await once(receiver.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => api.close());
   const [operator, deployer] = [{ headers: await api.token([{ role: 'operator' }]) }, { headers: await api.token([{ role: 'deployer' }]) }];
-  const input = { url: `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/push`, password: 'swordfish', tenant: 'team' };
+  const input = { url: `${origin}/push`, password: 'swordfish', tenant: 'team' };
   assert.equal((await api.call('enableLogForwarding', input, deployer)).status, 403);
-  assert.match(JSON.stringify((await api.call('enableLogForwarding', input, operator)).body), /answered 401; nothing was written/);
+  assert.match(JSON.stringify((await api.call('enableLogForwarding', input, operator)).body), /responded with 401; nothing was written/);
   assert.deepEqual((await api.call('logForwardingStatus', {}, deployer)).body, { problems: [] });
   answer = Promise.resolve(204);
   assert.equal((await api.call('enableLogForwarding', input, operator)).status, 200);
@@ -59,5 +53,7 @@ test('only an operator sets a receiver that accepts a line, and a node neither l
   await waitFor('the batch', () => requests.length > before);
   await assert.rejects(send({}), /429/);
   slow.resolve(503);
-  assert.deepEqual(await waiting, { problem: 'the receiver answered 503', is_final: false });
+  assert.deepEqual(await waiting, { problem: 'the receiver responded with 503' });
+  answer = Promise.resolve(400);
+  assert.deepEqual(await send({}), { problem: 'the receiver responded with 400', refused: 'some' });
 });

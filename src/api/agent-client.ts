@@ -11,7 +11,7 @@ import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
 import { isIp } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { presentedLeaf } from '#pki/verify.ts';
 import { type InstanceCalls, parseCallCount } from '#plan/explain/usage/error-rates.ts';
@@ -57,9 +57,9 @@ export async function* readItems(request: AgentRequest): AsyncGenerator<LogItem[
 /** Yields the instances that are gone. Throws as `readLines`. */
 export async function* readGone(request: AgentRequest): AsyncGenerator<GoneInstance[]> {
   for await (const lines of readLines(request))
-    yield lines.flatMap(({ ended_at, instance_id, service, started_at = timestamp(0) }) =>
+    yield lines.flatMap(({ ended_at, instance_id, service, stack, started_at }) =>
       typeof started_at === 'string' && typeof ended_at === 'string' && isName(instance_id) && isName(service)
-        ? [{ service, instance_id, started_at, ended_at }]
+        ? [{ service, instance_id, ...(isName(stack) && { stack }), started_at, ended_at }]
         : [],
     );
 }

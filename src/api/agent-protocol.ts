@@ -1,6 +1,6 @@
 // The protocol of an agent's API, for people's tools. Both sides import this; docs/logs.md and docs/usage.md describe it.
-//   GET /v1/logs/{service}/{instance_id}?after&since&until&tail&grep&follow → 200, a LogItem as JSON on each line
-//   GET /v1/logs?name=A,B → 200, a GoneInstance as JSON on each line: those with these names, and those of the services with these names
+//   GET /v1/logs/{service}/{instance_id}?after&since&until&tail&grep&follow&stack&archived → 200, a LogItem as JSON on each line
+//   GET /v1/logs?name=A,B → 200, a GoneInstance as JSON on each line: those with one of these names (`goneNamesOf`)
 // tunnel-protocol.ts defines GET /v1/tunnel, image-protocol.ts GET /v1/images, git-protocol.ts GET /v1/git, and build-protocol.ts
 // GET /v1/builds.
 //   GET /v1/usage → 200, a NodeLoad as JSON (src/plan/explain/usage/usage.ts)
@@ -42,6 +42,8 @@ export type LogItem = LogLine | { dropped: true } | { live: true };
 export interface GoneInstance {
   service: string;
   instance_id: string;
+  /** At its end. Another stack may have a service of the same name now. */
+  stack?: string;
   /** No line is older. */
   started_at: string;
   ended_at: string;
@@ -59,6 +61,10 @@ export interface LogQuery {
   tail?: number;
   /** Only lines with this text. */
   grep?: string;
+  /** Of the archived output, only that of this stack. */
+  stack?: string;
+  /** Only archived output. */
+  archived?: true;
   /** Also new lines, until the instance is removed. */
   follow: boolean;
 }
@@ -192,13 +198,16 @@ export function parseArchivePath(url: string): VolumeArchive | undefined {
 }
 
 /** Returns the path and query for the output of one instance. Only the query is escaped. */
-export function logsPath(service: string, instanceId: string, { after, follow, grep, sinceMs, tail, untilMs }: LogQuery): string {
+export function logsPath(service: string, instanceId: string, asked: LogQuery): string {
+  const { after, archived, follow, grep, sinceMs, stack, tail, untilMs } = asked;
   const query = new URLSearchParams({
     ...(after !== undefined && { after }),
     ...(sinceMs !== undefined && { since: String(sinceMs) }),
     ...(untilMs !== undefined && { until: String(untilMs) }),
     ...(tail !== undefined && { tail: String(tail) }),
     ...(grep !== undefined && { grep }),
+    ...(stack !== undefined && { stack }),
+    ...(archived && { archived: 'true' }),
     ...(follow && { follow: 'true' }),
   });
   return `/v1/logs/${service}/${instanceId}?${query.toString()}`;
@@ -207,14 +216,19 @@ export function logsPath(service: string, instanceId: string, { after, follow, g
 /** In place of a service: the node's own programs `agent`, `caddy`, and sidecars. No service has this name. */
 export const ownPrograms = '-';
 
-/** Returns the path that lists removed instances. `name`: of an instance or a service, or several with commas; it is not escaped. */
+/** Returns the names by which a request finds a removed instance. */
+export function goneNamesOf({ instance_id: id, service, stack }: Pick<GoneInstance, 'instance_id' | 'service' | 'stack'>): string[] {
+  return [id, service, ...(stack === undefined ? [] : [`stack/${stack}`])];
+}
+
+/** Returns the path that lists removed instances. `name`: one of `goneNamesOf`, or several with commas; it is not escaped. */
 export function gonePath(name: string): string {
   return `/v1/logs?name=${name}`;
 }
 
 /** Returns the name in a request for instances that are gone; undefined if it is none. */
 export function parseGonePath(text: string): string | undefined {
-  return /^\/v1\/logs\?name=([a-z0-9-]{1,63}(?:,[a-z0-9-]{1,63})*)$/.exec(text)?.[1];
+  return /^\/v1\/logs\?name=((?:stack\/)?[a-z0-9-]{1,63}(?:,(?:stack\/)?[a-z0-9-]{1,63})*)$/.exec(text)?.[1];
 }
 
 /** Returns the path of the same request at a controller, which passes it on to the agent. */
@@ -241,7 +255,9 @@ export function parseLogsPath(
   const [, service, instanceId] = pathPattern.exec(path) ?? [];
   if (service === undefined || instanceId === undefined) return undefined;
   const given = new URLSearchParams(search);
-  const [after, since, until, tail, grep] = ['after', 'since', 'until', 'tail', 'grep'].map((name) => given.get(name) ?? undefined);
+  const [after, since, until, tail, grep, stack] = ['after', 'since', 'until', 'tail', 'grep', 'stack'].map(
+    (name) => given.get(name) ?? undefined,
+  );
   const query: LogQuery = {
     follow: given.get('follow') === 'true',
     ...(after !== undefined && { after }),
@@ -249,12 +265,15 @@ export function parseLogsPath(
     ...(until !== undefined && { untilMs: Number(until) }),
     ...(tail !== undefined && { tail: Number(tail) }),
     ...(grep !== undefined && { grep }),
+    ...(stack !== undefined && { stack }),
+    ...(given.get('archived') === 'true' && { archived: true }),
   };
   return { service, instanceId, query, problem: invalidParameterOf(query) };
 }
 
 /** Returns the name of the first invalid parameter of a query; undefined if there is none. */
-export function invalidParameterOf({ after, follow, grep = '', sinceMs = 0, tail = 0, untilMs }: LogQuery): string | undefined {
+export function invalidParameterOf({ after, follow, grep = '', sinceMs = 0, stack, tail = 0, untilMs }: LogQuery): string | undefined {
+  if (stack !== undefined && !/^[a-z0-9-]{1,63}$/.test(stack)) return 'stack';
   if (after !== undefined && !/^[0-9.-]{1,64}$/.test(after)) return 'after';
   if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) return 'since';
   if (untilMs !== undefined && (!Number.isSafeInteger(untilMs) || untilMs < sinceMs || follow)) return 'until';

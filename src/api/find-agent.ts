@@ -10,7 +10,7 @@ export async function findAgent(cluster: ClusterStore, nodeId: string, nowMs: nu
   const [node, binding] = await Promise.all([getRecord(cluster, 'node', nodeId), getRecord(cluster, 'node-certificate', nodeId)]);
   if (node?.api_port === undefined || !binding)
     throw new PhotonError('unsupported', `the agent of ${nodeId} serves no API`, {
-      next: 'Update it, and check agent_api.enabled in its configuration',
+      next: 'Check agent_api.enabled in its configuration',
     });
   const { api_port: port, ip: host } = node;
   const valid = [binding, ...(binding.previous ?? [])].filter(({ expires_at }) => (parseTimestamp(expires_at) ?? 0) > nowMs);

@@ -185,6 +185,8 @@ const agents: Row[] = [
         query('until', 'The same; not with `follow`.', count),
         query('tail', 'Only so many of the last lines.', count),
         query('grep', 'Only lines with this text.'),
+        query('stack', 'Of the archived output, only that of this stack. Required with a role for a stack.'),
+        query('archived', 'Only archived output.', { type: 'string', enum: ['true'] }),
         query('follow', 'Also new lines.', { type: 'string', enum: ['true'] }),
       ],
     },
@@ -194,7 +196,7 @@ const agents: Row[] = [
     'relayGoneInstances',
     'Deleted instances whose output the node keeps.',
     lines('One instance'),
-    { parameters: [{ ...query('name', 'Of instances or services, with commas between them.'), required: true }] },
+    { parameters: [{ ...query('name', 'Of instances or services, or `stack/NAME`, with commas between them.'), required: true }] },
   ],
   [`GET ${node}/usage`, 'relayUsage', 'The usage of a node and its instances.', answer('The usage.', object)],
   [

@@ -30,7 +30,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Agents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { type AgentCall, whyForbidden } from '#plan/access/authorize.ts';
+import { type AgentCall, limitingStackOf, whyForbidden } from '#plan/access/authorize.ts';
 import type { AgentRelay } from './relay.ts';
 import type { Caller, Callers } from './callers.ts';
 import { type RootAccess, seeRoles } from './person-store.ts';
@@ -73,7 +73,9 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (beside) return { function: tunnel ? 'tunnel' : 'debug', service: beside.service };
   const [logs, gone] = [parseLogsPath(path), parseGonePath(path)];
   if (logs?.service === ownPrograms || gone === ownPrograms) return { function: 'program_logs' };
-  if (logs) return { function: 'logs', service: logs.service, instance: logs.instanceId };
+  // Archived output has the stack of its time, whichever stack has the name now.
+  if (logs?.query.archived) return { function: 'logs', stack: logs.query.stack };
+  if (logs) return { function: 'logs', stack: logs.query.stack, service: logs.service, instance: logs.instanceId };
   return gone === undefined ? undefined : { function: 'logs', isFiltered };
 }
 
@@ -113,7 +115,7 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
       all.filter((one) => whyForbidden(person, { type: 'agent', ...about(one) }, facts) === undefined),
     );
   return {
-    goneInstances: async (...given) => shown(await agents.goneInstances(...given), ({ service }) => ({ function: 'logs', service })),
+    goneInstances: async (...given) => shown(await agents.goneInstances(...given), ({ stack }) => ({ function: 'logs', stack })),
     volumes: async (...given) => shown(await agents.volumes(...given), ({ source }) => ({ function: 'usage', volume: source })),
     usage: async (...given) => {
       const load = await agents.usage(...given);
@@ -136,7 +138,10 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
     calls: (...given) => agents.calls(...given),
     system: (...given) => agents.system(...given),
     tryPaths: (...given) => agents.tryPaths(...given),
-    logs: (...given) => agents.logs(...given),
+    async *logs(instance, query, signal) {
+      const stack = query.stack ?? (await access.owners.decide(person, (facts) => limitingStackOf(person, instance.service, facts)));
+      yield* agents.logs(instance, { ...query, ...(stack !== undefined && { stack }) }, signal);
+    },
     deleteVolume: (...given) => agents.deleteVolume(...given),
     keepImage: (...given) => agents.keepImage(...given),
     pushImage: (...given) => agents.pushImage(...given),

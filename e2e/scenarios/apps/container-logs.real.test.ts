@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Cluster } from '#e2e/harness/cluster.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { ensureBenchImage } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
+import { counterOf } from '#e2e/scenarios/counter.ts';
 import { checkNumbers, numbersIn, startCtl } from '#e2e/scenarios/followers.ts';
-import { type Manifest, readyInstances, rollOut, serviceOf, startScene } from '#e2e/scenarios/support.ts';
+import { type Manifest, readyInstances, rollOut, startScene } from '#e2e/scenarios/support.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;
@@ -22,23 +23,7 @@ after(async () => {
   await engine?.stop();
 });
 
-/** Prints a thousand numbers a second for some seconds, then fewer, and a last line when it ends. */
-const counting = `
-/busybox httpd -p 8080 -h /www
-n=0
-trap 'is_ending=1' TERM
-while [ -z "$is_ending" ]; do
-  for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25; do echo "$$ $n"; n=$((n + 1)); done
-  /busybox usleep $((n < 5000 ? 20000 : 500000))
-done
-echo "$$ $n end"`;
-
-const counter = (version: number): Manifest =>
-  serviceOf(
-    'counter',
-    { replicas: 3, drain_s: 1, update: { max_surge: 3 } },
-    { image: benchImage, command: ['/busybox', 'sh', '-c', counting], env: { VERSION: String(version) }, stop_timeout_s: 300 },
-  );
+const counter = (version: number): Manifest => counterOf(version, { replicas: 3, update: { max_surge: 3 } });
 
 test('a follower of a service gets each line of all containers once and in order, during a rolling update', async () => {
   await rollOut(cluster, counter(1));
@@ -63,4 +48,11 @@ test('the output of an instance whose node was drained is still there', async ()
   const { code, stdout, stderr } = await cluster.ctl(['logs', gone.instance_id, '--tail', '2']);
   assert.equal(code, 0, stderr);
   assert.match(stdout, /^1 \d+\n1 \d+ end\n$/);
+});
+
+test('a search of a stack finds the last line of a deleted service', async () => {
+  await rollOut(cluster, counterOf(1, { name: 'shop-old', stack: 'shop' }));
+  assert.equal((await cluster.ctl(['delete', 'service', 'shop-old'])).code, 0);
+  const search = async (): Promise<string> => (await cluster.ctl(['logs', 'stack/shop', '--grep', ' end'])).stdout;
+  assert.match(await waitFor('the archived output', async () => (await search()) || undefined), /^shop-old-\S+ \| 1 \d+ end\n$/);
 });

@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { ensureBenchImage } from '#e2e/harness/images.ts';
 import { freePort, type Program, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { counterOf } from '#e2e/scenarios/counter.ts';
 import { checkNumbers, numbersIn } from '#e2e/scenarios/followers.ts';
-import { eventually, type Manifest, rollOut, serviceOf, startScene } from '#e2e/scenarios/support.ts';
+import { eventually, rollOut, startScene } from '#e2e/scenarios/support.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;
@@ -27,21 +28,6 @@ after(async () => {
   await cluster?.stop();
   await engine?.stop();
 });
-
-/** Prints numbers, and a last line when it ends. */
-const counting = `
-/busybox httpd -p 8080 -h /www
-n=0
-trap 'is_ending=1' TERM
-while [ -z "$is_ending" ]; do for _ in 1 2 3 4 5; do echo "$$ $n"; n=$((n + 1)); done; /busybox usleep 200000; done
-echo "$$ $n end"`;
-
-const counter = (version: number): Manifest =>
-  serviceOf(
-    'counter',
-    { replicas: 1, drain_s: 1 },
-    { image: benchImage, command: ['/busybox', 'sh', '-c', counting], env: { VERSION: String(version) }, stop_timeout_s: 300 },
-  );
 
 async function query(text: string): Promise<Record<string, string>[]> {
   const headers = { authorization: `Basic ${btoa('cluster:swordfish')}` };
@@ -71,10 +57,10 @@ test('VictoriaLogs gets each line in order, although it was down while the agent
   const receiver = await startReceiver();
   const enable = (path: string, password: string) =>
     cluster.ctl(['log-forwarding', 'enable', `http://${address}${path}`, '--login', 'cluster'], password);
-  assert.match((await enable('/insert/loki/api/v1/push', 'wrong')).stderr, /answered 401; nothing was written/);
+  assert.match((await enable('/insert/loki/api/v1/push', 'wrong')).stderr, /responded with 401; nothing was written/);
   assert.equal((await enable('/loki/api/v1/push', 'swordfish')).code, 2);
   assert.equal((await enable('/insert/loki/api/v1/push', 'swordfish')).code, 0);
-  await rollOut(cluster, counter(1));
+  await rollOut(cluster, counterOf(1));
   await waitFor('lines of the app', async () => (await received()).length === 1);
 
   await receiver.stop();
@@ -82,7 +68,7 @@ test('VictoriaLogs gets each line in order, although it was down while the agent
   assert.equal((await cluster.ctl(['log-forwarding', 'status'])).code, 1);
   await cluster.agents[0]?.program.stop();
   cluster.agents[0]?.start();
-  await rollOut(cluster, counter(2));
+  await rollOut(cluster, counterOf(2));
   await eventually(cluster, 'the removal', async () => (await cluster.ctl(['logs', 'counter', '--previous'])).stdout.endsWith(' end\n'));
 
   await startReceiver();

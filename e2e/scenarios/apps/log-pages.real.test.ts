@@ -1,58 +1,42 @@
 // The logs in the dashboard: Chromium, a controller's API on a store in memory, and an agent's API on real files.
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { rm } from 'node:fs/promises';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import type { AgentApi } from '#agent/api/server.ts';
-import { LogArchive } from '#agent/logs/log-archive.ts';
-import { startAgentApi } from '#e2e/harness/agent-api.ts';
+import { startReceiver } from '#controller/logs/testing/receiver.ts';
+import { nightMs, serveArchivedLogs } from '#e2e/harness/archived-logs.ts';
 import { checkAccessible } from '#e2e/harness/browser.ts';
 import { startDashboard } from '#e2e/harness/dashboard.ts';
-import { ownDirectory } from '#e2e/harness/owned.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const { api, logIn } = await startDashboard();
-let agent: AgentApi;
+let stopAgent: () => Promise<void>;
 let page: Page;
-let dir: string;
 
-const nightMs = Date.now() - 86_400_000;
 const colours = [30, 31, 32, 33, 34, 35, 36, 37, 93, 97, 8, 41, '38;2;255;255;255', '38;5;46'].map(
   (code) => `\u001b[0;${code}m colour ${code}`,
 );
-/** One line for each second. */
+const requests = Array.from({ length: 2500 }, (_, at) => `request ${at}`);
 const outputs = {
-  'shop-web': [...Array.from({ length: 2500 }, (_, at) => `request ${at}`), '\u001b[1;31mfatal\u001b[0m <img src=x>', colours.join('')],
+  'shop-web': [...requests, '\u001b[1;31mfatal\u001b[0m <img src=x>', colours.join('')],
   'shop-db': ['ready', 'fatal: out of memory'],
 };
 
 before(async () => {
-  dir = await ownDirectory('run', 'logs');
-  const archive = new LogArchive({ ...api, dir, keepMs: 3_600_000, keepBytes: 1_000_000 });
-  for (const [service, lines] of Object.entries(outputs)) {
-    await api.put(keyOf('demo', 'service', service), serviceOf(service, { stack: 'shop' }));
-    await archive.keep(service, `${service}-0-abcdef`, async () =>
-      ReadableStream.from(lines.map((line, at) => [{ time: timestamp(nightMs + 1000 * at), text: line, at: `1-${at}` }])),
-    );
-  }
-  agent = await startAgentApi(api, {
-    logs: {
-      read: ({ instanceId, query, service }, signal) => archive.read(service, instanceId, query, signal),
-      gone: (names) => archive.list(names.split(',')),
-    },
-  });
+  // The stack no longer has `shop-db`.
+  await api.put(keyOf('demo', 'service', 'shop-web'), serviceOf('shop-web', { stack: 'shop' }));
+  const instances = Object.entries(outputs).map(([service, lines]) => ({
+    service,
+    instanceId: `${service}-0-abcdef`,
+    stack: 'shop',
+    lines,
+  }));
+  stopAgent = await serveArchivedLogs(api, instances);
   page = await logIn({ role: 'operator' });
 });
-after(async () => {
-  await agent.close();
-  await rm(dir, { recursive: true });
-});
+after(() => stopAgent());
 
 async function downloaded(): Promise<string[]> {
   const [file] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name: 'Download' }).click()]);
@@ -85,6 +69,12 @@ test('a time range shows its last lines, and the download has all of them', asyn
   assert.deepEqual([lines.length, lines[0]], [2300, `${timestamp(nightMs + 100_000)} shop-web-0-abcdef request 100`]);
 });
 
+test('without a search, the download has the previous instances too', async () => {
+  await page.goto(`${api.url()}/stacks/shop/logs`);
+  assert.equal((await downloaded()).length, Object.values(outputs).flat().length);
+  await page.getByText('The file has all that the nodes keep').waitFor();
+});
+
 test('a node that does not answer is named on the page and in the download', async () => {
   await api.put(keyOf('demo', 'node', 'silent'), { node_id: 'silent', ip: '127.0.0.1' });
   await page.goto(`${api.url()}/stacks/shop/logs?search=fatal`);
@@ -94,15 +84,12 @@ test('a node that does not answer is named on the page and in the download', asy
 });
 
 test('an operator turns the forwarding of logs on and off, and learns of a wrong URL', async (t) => {
-  const receiver = createServer(({ url }, response) => response.writeHead(url === '/push' ? 204 : 404).end());
-  t.after(() => receiver.close());
-  await once(receiver.listen(0, '127.0.0.1'), 'listening');
-  const origin = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}`;
+  const origin = await startReceiver(t, async ({ url }) => [url === '/push' ? 204 : 404, '']);
   const dialog = page.getByRole('dialog');
   await page.goto(`${api.url()}/settings/logs`);
   await page.getByRole('button', { name: 'Forward logs' }).click();
   for (const [path, outcome] of [
-    ['/', 'the receiver answered 404'],
+    ['/', 'the receiver responded with 404'],
     ['/push', 'accepted a test line'],
   ] as const) {
     await dialog.getByLabel('URL').fill(origin + path);
@@ -110,6 +97,7 @@ test('an operator turns the forwarding of logs on and off, and learns of a wrong
     await dialog.getByText(outcome).waitFor();
     await checkAccessible(page);
   }
+  await dialog.getByText('silent sends nothing').waitFor();
   await dialog.getByRole('button', { name: 'Close' }).click();
   await page.getByRole('link', { name: 'silent' }).waitFor();
   await page.getByRole('button', { name: 'Stop forwarding' }).click();

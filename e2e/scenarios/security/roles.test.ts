@@ -36,7 +36,9 @@ before(async () => {
           yield [{ time: timestamp(0), text: `output of ${instanceId}`, at: '1' }];
         })(),
       gone: async (name) =>
-        instances.filter((one) => one.instance_id === name).map((one) => ({ ...one, started_at: timestamp(0), ended_at: timestamp(0) })),
+        instances
+          .filter((one) => one.instance_id === name)
+          .map((one) => ({ ...one, stack: one.service.slice(0, 4), started_at: timestamp(0), ended_at: timestamp(0) })),
     },
     usage: { load: async () => ({ resources: {}, disks: [], instances }) },
     history: { read: async ({ stepMs }) => ({ stepMs, points: [], series }) },
@@ -161,9 +163,10 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
   'POST /v1/answers/:id': { '/v1/answers/1': ofPeople },
   'GET /v1/changes': { '/v1/changes': ofPeople },
   'GET /v1/nodes/:node/*': {
-    [`/v1/nodes/n/logs/${web}`]: { role: 'viewer', stacks: ownStack },
-    [`/v1/nodes/n/logs/shop-web/${instanceOf('shop-web-eu')}`]: { role: 'viewer', stacks: [] },
-    [`/v1/nodes/n/logs/blog-web/${instanceOf('shop-web')}`]: { role: 'viewer', stacks: [] },
+    [`/v1/nodes/n/logs/${web}`]: { role: 'viewer', stacks: [] },
+    [`/v1/nodes/n/logs/${web}?stack=shop`]: { role: 'viewer', stacks: ownStack },
+    [`/v1/nodes/n/logs/shop-web/${instanceOf('shop-web-eu')}?stack=shop`]: { role: 'viewer', stacks: [] },
+    [`/v1/nodes/n/logs/blog-web/${instanceOf('shop-web')}?stack=shop`]: { role: 'viewer', stacks: [] },
     '/v1/nodes/n/logs?name=shop-web': { role: 'viewer', stacks: [] },
     '/v1/nodes/n/logs/-/agent': { role: 'operator', stacks: [] },
     '/v1/nodes/n/usage': { role: 'viewer', stacks: [] },

@@ -17,11 +17,11 @@ export function addLogForwardingCommands(program: Command, stdin: () => Promise<
       const password = bearer ? await read('Token: ') : user === undefined ? undefined : await read('Password: ');
       const enabled = await context.ops.enableLogForwarding({ url, user, password, tenant });
       printWarnings(context, enabled);
-      printText(context, enabled, ({ host }) => `${host} accepted a test line, and gets all logs from now on\n`);
+      printText(context, enabled, ({ host }) => `${host} accepted a test line, and is now the receiver of logs\n`);
     });
   group
     .command('status')
-    .description('show the receiver, and the nodes whose lines do not reach it; exit with 1 if there are any')
+    .description('show the receiver, and the nodes whose lines are missing or late; exit with 1 if there are any')
     .run(async (context) => {
       const status = await context.ops.logForwardingStatus();
       printText(context, status, ({ problems, receiver }) => {

@@ -11,7 +11,7 @@ export function addLogsCommand(program: Command): void {
   const command = program
     .command('logs <subject...>')
     .description(
-      'print the output of SERVICE, INSTANCE, job-run/JOB/RUN, or of the programs of node/ID, merged by time; -o wide adds the time of each line',
+      'print the output of SERVICE, INSTANCE, stack/NAME, job-run/JOB/RUN, or of the programs of node/ID, merged by time; -o wide adds the time of each line',
     );
   logOptions(command).run(async (context, names, options) =>
     logs(context, await Promise.all(names.map((name) => context.ops.completeName({ name }))), options),

@@ -37,8 +37,9 @@ export function addStackControl(stacks: Command): void {
         const lines = context.ops.buildLog({ stack, follow: options.follow, ...(build !== true && { commit: build }) });
         return follow(lines, (line) => context.terminal.out(`${context.output === 'json' ? JSON.stringify(line) : line.text}\n`));
       }
-      const subjects = (await shown(context, context.ops.selectServices({ stack, services }))).map(({ name }) => `service/${name}`);
-      return logs(context, subjects, options);
+      // It also refuses an unknown stack.
+      const selected = await shown(context, context.ops.selectServices({ stack, services }));
+      return logs(context, services.length === 0 ? [`stack/${stack}`] : selected.map(({ name }) => `service/${name}`), options);
     });
   stacks
     .command('env <stack> [service...]')

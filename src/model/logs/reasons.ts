@@ -7,6 +7,11 @@ export const logReasons = {
     ({ problem }) => `could not forward logs: ${problem}; the agent retries from the same line`,
     'check the receiver, or set another one: photoncloud-ctl log-forwarding enable URL',
   ),
+  logs_late: row(
+    { delay: 'text' },
+    ({ delay }) => `the forwarding of logs is more than ${delay} behind; lines that the node deletes meanwhile are lost`,
+    'check whether the receiver is slow or limits its rate, and whether an app floods its output',
+  ),
   logs_lost: row(
     { problem: 'text' },
     ({ problem }) => `the receiver of logs lacks lines: ${problem}`,

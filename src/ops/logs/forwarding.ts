@@ -3,16 +3,13 @@ import { isLocalHost } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { logReasons } from '#model/logs/reasons.ts';
 import { logReceiverSecret } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { changeRecord, hasSecret, readValid } from '#ops/store/change.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
-import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
-import { functionRefusal } from '#plan/grants/node-policy.ts';
-import { compareVersions } from '#plan/install/upgrade/upgrade.ts';
-import type { LogReceiver } from '#plan/logs/forwarding.ts';
+import { keyIdsOf } from '#plan/core/entries.ts';
+import { forwardingProblemsOf, type LogReceiver, whySilent } from '#plan/logs/forwarding.ts';
 
 export interface NewLogReceiver {
   /** Of Loki's push API, without a login. */
@@ -33,8 +30,8 @@ export interface LogForwardingStatus {
 }
 
 /**
- * Forwards all logs from now on, after the receiver has accepted a test line. If it replaces a receiver, it gets the lines that were not
- * sent yet. Throws `invalid_argument`.
+ * Forwards logs from now on, after the receiver has accepted a test line. If it replaces a receiver, it gets the lines that were not sent
+ * yet. `warnings` names the nodes that send nothing. Throws `invalid_argument`.
  * @role operator, changes, secret
  */
 export async function enableLogForwarding(context: SecretsContext, input: NewLogReceiver): Promise<{ host: string; warnings: string[] }> {
@@ -51,6 +48,7 @@ export async function enableLogForwarding(context: SecretsContext, input: NewLog
   if (!Object.values(headers).every((value) => /^[ -~]+$/.test(value)))
     throw new PhotonError('invalid_argument', 'the token or the tenant is invalid', { expected: 'printable ASCII characters' });
   await readValid(context, 'cluster', []);
+  const silent = describeSilent(await readNodes(context));
   const value = Buffer.from(JSON.stringify({ url: url.href, headers } satisfies LogReceiver));
   const { version } = await withSecrets(context, (secrets) => secrets.put({ ...logReceiverSecret, value }));
   const { host } = url;
@@ -59,7 +57,8 @@ export async function enableLogForwarding(context: SecretsContext, input: NewLog
     log_forwarding: { host, version, since: meta.log_forwarding?.since ?? timestamp(context.clock.now()) },
   }));
   const isPlain = url.protocol === 'http:' && !isLocalHost(url.hostname);
-  return { host, warnings: isPlain ? [`the logs and any login reach ${host} unencrypted; outside a private network, use https://`] : [] };
+  const plain = isPlain ? [`the logs and any login reach ${host} unencrypted; outside a private network, use https://`] : [];
+  return { host, warnings: [...plain, ...silent] };
 }
 
 /** Stops the forwarding of logs, and deletes the receiver's login. Lines that were not sent yet are never sent. @role operator, changes */
@@ -73,27 +72,26 @@ export async function disableLogForwarding(context: SecretsContext): Promise<{ c
 export async function logForwardingStatus(context: OpContext): Promise<LogForwardingStatus> {
   const setting = (await readValid(context, 'cluster', [])).record.log_forwarding;
   if (!setting) return { problems: [] };
-  const [nodes, leases, controllers] = await Promise.all([
-    readRecords(context, 'node'),
-    listKind(context, 'liveness'),
-    readRecords(context, 'controller'),
-  ]);
-  const agents = new Map(leases.map((one) => [keyIdsOf(one)[0], recordIn(one)?.version]));
-  const ofAgent = (id: string): string[] => {
-    if (!agents.has(id)) return ['its agent does not run, or does not reach the store'];
-    const own = agents.get(id);
-    const isOlder = own !== undefined && controllers.some(({ version }) => compareVersions(own, version) < 0);
-    return isOlder ? ['its agent is older than a controller, and may send nothing until it is upgraded'] : [];
-  };
-  const problems = nodes.flatMap((node) => {
-    const { node_id: id } = node;
-    return [...ofAgent(id), ...(agents.has(id) ? problemsOf(node) : [])].map((message) => ({ node_id: id, message }));
-  });
+  const problems = (await readNodes(context)).flatMap(({ isAlive, node }) =>
+    forwardingProblemsOf(node, isAlive).map((message) => ({ node_id: node.node_id, message })),
+  );
   return { receiver: { host: setting.host, since: setting.since }, problems };
 }
 
-function problemsOf({ api_port: port, conditions = [], policy = {} }: Node): string[] {
-  const refusal = port === undefined ? 'its agent serves no API' : functionRefusal('logs', policy);
-  if (refusal !== undefined) return [`it sends nothing: ${refusal}`];
-  return conditions.flatMap(({ message, reason }) => (Object.hasOwn(logReasons, reason) ? message : []));
+async function readNodes(context: OpContext): Promise<{ node: Node; isAlive: boolean }[]> {
+  const [nodes, leases] = await Promise.all([readRecords(context, 'node'), listKind(context, 'liveness')]);
+  const alive = new Set(leases.flatMap(keyIdsOf));
+  return nodes.map((node) => ({ node, isAlive: alive.has(node.node_id) }));
+}
+
+const mostNamed = 10;
+
+/** Returns a warning for each of the first nodes that send nothing. */
+function describeSilent(nodes: readonly { node: Node; isAlive: boolean }[]): string[] {
+  const all = nodes.flatMap(({ isAlive, node }) => {
+    const why = whySilent(node, isAlive);
+    return why === undefined ? [] : `${node.node_id} sends nothing: ${why}`;
+  });
+  const rest = all.length > mostNamed ? [`${all.length} nodes send nothing. To list them: photoncloud-ctl log-forwarding status`] : [];
+  return [...all.slice(0, mostNamed), ...rest];
 }

@@ -1,5 +1,5 @@
 // Finds instances that are gone: only their nodes still know them.
-import { type GoneInstance, mostGoneNames } from '#api/agent-protocol.ts';
+import { type GoneInstance, goneNamesOf, mostGoneNames } from '#api/agent-protocol.ts';
 import { type Agents, askEachNode, type PlacedInstance, type Unanswered } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { listKind } from '#ops/store/read.ts';
@@ -7,7 +7,7 @@ import { keyIdsOf } from '#plan/core/entries.ts';
 
 const limits = { atOnce: 32, limitMs: 30_000 };
 
-/** Asks all nodes for the instances with these names, and for those of the services with these names. */
+/** Asks all nodes for the instances that have one of these names, as in `goneNamesOf`. */
 export async function findGone(
   context: OpContext,
   agents: Agents,
@@ -19,7 +19,7 @@ export async function findGone(
     const found: GoneInstance[][] = [];
     for (let at = 0; at < names.length; at += mostGoneNames)
       found.push(await agents.goneInstances(node_id, names.slice(at, at + mostGoneNames).join(), signal));
-    return found.flat().flatMap((one) => (asked.has(one.service) || asked.has(one.instance_id) ? { ...one, node_id } : []));
+    return found.flat().flatMap((one) => (goneNamesOf(one).some((name) => asked.has(name)) ? { ...one, node_id } : []));
   });
   const unanswered = [...(context.signal.aborted ? [] : errors)].map(([node_id, error]) => ({
     node_id,

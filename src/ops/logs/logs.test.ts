@@ -2,10 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LogItem } from '#api/agent-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { whenAborted } from '#ops/core/agents.ts';
 import { lineAt, MemoryAgents, type MemoryNode, putWebOn } from '#ops/testing/agents.ts';
-import { collect, opContext, settle } from '#ops/testing/context.ts';
+import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { readLastOutput } from '#ops/explain/last-output.ts';
 import type { LogEvent } from './merger.ts';
 import { readLogs } from './read.ts';
@@ -68,7 +69,7 @@ test('if a node does not answer, it is unknown which instances are gone', async 
 });
 
 test('a search also reads the previous instances of its range, one after another, and names a node that does not answer once', async () => {
-  const { agents, context } = await cluster({ a: () => [[lineAt(1_000_000, 'now')]] });
+  const { agents, context } = await cluster({ a: ({ untilMs }) => (untilMs === undefined ? [[lineAt(1_000_000, 'now')]] : []) });
   const time = (run: number): string => timestamp(1000 * run);
   const runs = Array.from({ length: 300 }, (_, run) => run);
   const state = { open: 0, most: 0 };
@@ -141,6 +142,22 @@ test('after a lost connection, a follower continues behind its last line', async
   assert.equal(await nextLine(logs), 'after undefined');
   assert.partialDeepStrictEqual((await logs.next()).value, { type: 'retrying', message: 'web-a: the connection closed; retrying' });
   assert.equal(await settle(context, nextLine(logs)), 'after 1');
+  await logs.return({ failed: false });
+});
+
+test('a follower of a stack gets the lines of a new service, and none of a stack with a similar name', async () => {
+  const { agents, context } = await cluster({ a: () => [] });
+  const add = async (service: string, stack: string): Promise<void> => {
+    const instance = { service, instance_id: `${service}-0`, node_id: 'a', ip: '10.0.0.1', port: 1, state: 'ready' };
+    Object.assign(agents.nodes['a']?.logs ?? {}, { [instance.instance_id]: () => [[lineAt(1, service)]] });
+    await putAs(context, keyOf('demo', 'service', service), { name: service, stack, protocol: 'http', ports: { http: 80 } });
+    await putAs(context, keyOf('demo', 'instance', service, instance.instance_id), instance);
+  };
+  await add('shop-eu-web', 'shop-eu');
+  const logs = readLogs(context, { subjects: ['stack/shop'], follow: true });
+  assert.partialDeepStrictEqual((await logs.next()).value, { type: 'empty' });
+  await add('shop-web', 'shop');
+  assert.equal(await settle(context, nextLine(logs)), 'shop-web');
   await logs.return({ failed: false });
 });
 

@@ -15,9 +15,9 @@ import { LogReader } from './reader.ts';
 
 /** Selects the instances and the lines. With `grep`, `since` or `until`, instances that are gone are read too. */
 export interface LogsInput {
-  /** Each is SERVICE, INSTANCE, job-run/JOB/RUN or node/ID. */
+  /** Each is SERVICE, INSTANCE, stack/NAME, job-run/JOB/RUN or node/ID. */
   subjects: readonly string[];
-  /** Also new output, until the instances are deleted; for a service, until the signal fires. */
+  /** Also new output, until the instances are deleted; for a service or a stack, until the signal fires. */
   follow?: boolean | undefined;
   /** Instances that are gone, instead of those that exist. */
   previous?: boolean | undefined;
@@ -68,7 +68,7 @@ export async function* readLogs(context: AgentsContext, input: LogsInput): Async
   }
 }
 
-const subjectForms = 'SERVICE, INSTANCE, job-run/JOB/RUN or node/ID';
+const subjectForms = 'SERVICE, INSTANCE, stack/NAME, job-run/JOB/RUN or node/ID';
 
 const validForms: Readonly<Record<string, string>> = {
   until: 'a time after since, and no follow',
@@ -92,13 +92,13 @@ function queryOf({ after = {}, follow, grep, since, tail, until }: LogsInput, no
   throw new PhotonError('invalid_argument', `${invalid} is invalid`, { expected: validForms[invalid] ?? 'a time after 1970' });
 }
 
-/** Parses `web`, `service/web`, `web/web-0-k3f9x2`, `instance/web-0-k3f9x2` and `job-run/backup/nightly`. */
+/** Parses `web`, `service/web`, `stack/shop`, `web/web-0-k3f9x2`, `instance/web-0-k3f9x2` and `job-run/backup/nightly`. */
 async function subjectOf(context: OpContext, text: string): Promise<LogSubject> {
   const [first = '', ...rest] = text.split('/');
   const kind = rest.length === 0 ? undefined : findKind(first);
   if (rest.length === 0) return { kind: (await readOne(context, 'service', [text])) ? 'service' : 'any', name: text };
   const name = rest.at(-1) ?? '';
-  if ((kind === 'service' || kind === 'node') && rest.length === 1) return { kind, name };
+  if ((kind === 'service' || kind === 'stack' || kind === 'node') && rest.length === 1) return { kind, name };
   if (kind === 'instance') return { kind, name: parseIds(kind, rest.join('/')).at(-1) ?? '' };
   if (kind === undefined && rest.length === 1) return { kind: 'instance', name };
   if (kind === 'job-run' && rest.length === 2) return { kind, service: rest[0] ?? '', run: name };
@@ -111,6 +111,7 @@ const mostPrefixes = 16;
 /** Prefixes of a mirror must not overlap. */
 function prefixesOf(clusterId: string, subjects: readonly LogSubject[]): string[] {
   const prefixes = subjects.map((subject) => prefixFor(clusterId, subject));
+  if (subjects.some(({ kind }) => kind === 'stack')) prefixes.push(prefixOf(clusterId, 'service'));
   const all = prefixOf(clusterId, 'instance');
   return prefixes.includes(all) || prefixes.length > mostPrefixes ? [all, ...prefixes.filter((one) => !one.startsWith(all))] : prefixes;
 }

@@ -11,6 +11,7 @@ import { type Agents, type PlacedInstance, whenAborted } from '#ops/core/agents.
 import type { OpContext } from '#ops/core/context.ts';
 import { findRecords, listKind, notFound, readExisting, readRecords } from '#ops/store/read.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
 import { isSelected, type LogSubject } from '#plan/logs/select-instances.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { findGone } from './gone.ts';
@@ -22,7 +23,7 @@ export interface ReaderOptions {
   /** Its signal ends the reading. */
   context: OpContext;
   agents: Agents;
-  /** Has the instances of all subjects. */
+  /** Has the instances of all subjects, and the services of stacks. */
   mirror: Mirror;
   merger: LogMerger;
   subjects: readonly LogSubject[];
@@ -79,7 +80,7 @@ export class LogReader {
     };
     const changes = query.follow && !previous ? mirror.onChange(join) : undefined;
     const stopped = whenAborted(context.signal);
-    const isEndless = changes && subjects.some(({ kind }) => kind === 'service');
+    const isEndless = changes && subjects.some(({ kind }) => isGroup(kind));
     await Promise.race([stopped, isEndless ? stopped : this.#ended()]);
     changes?.cancel();
     if (isSearch(query) && !this.#hasLines && !this.#failed && !context.signal.aborted)
@@ -96,8 +97,20 @@ export class LogReader {
 
   #current(): ServiceInstance[] {
     const { context, mirror, subjects } = this.#options;
-    const instances = parseRecords(context.clusterId, 'instance', mirror.entries(prefixOf(context.clusterId, 'instance')));
-    return instances.filter((one) => subjects.some((subject) => isSelected(subject, one)));
+    const below = (...ids: string[]): ServiceInstance[] =>
+      parseRecords(context.clusterId, 'instance', mirror.entries(prefixOf(context.clusterId, 'instance', ...ids)));
+    // This runs for each change in the cluster, so a stack parses only its own records.
+    const ofStacks = subjects.flatMap((one) => (one.kind === 'stack' ? this.#servicesOf(one.name) : [])).flatMap((name) => below(name));
+    if (subjects.every(({ kind }) => kind === 'stack')) return ofStacks;
+    return [...ofStacks, ...below().filter((one) => subjects.some((subject) => isSelected(subject, one)))];
+  }
+
+  /** Returns the names of the present services of a stack, each of which begins with that of the stack. */
+  #servicesOf(stack: string): string[] {
+    const { context, mirror } = this.#options;
+    const prefix = prefixOf(context.clusterId, 'service');
+    const named = [...mirror.entries(prefix)].filter(({ key }) => key.startsWith(`${prefix}${stack}-`));
+    return parseRecords(context.clusterId, 'service', named).flatMap((one) => (one.stack === stack && !isOneOff(one) ? one.name : []));
   }
 
   /** Finds the instances of all subjects. Asks for deleted ones if a subject names them or is a job that has ended, and for a search. */
@@ -113,10 +126,15 @@ export class LogReader {
         const programs = await agents.goneInstances(name, ownPrograms, context.signal);
         return programs.map(({ instance_id, service }) => ({ service, instance_id, node_id: name }));
       }
-      const exists = current.some((one) => isSelected(subject, one));
-      if (kind === 'service' ? previous || isSearch(query) : !exists) sought.push(subject);
-      else if (!exists) return tasksOf(lastRun(await readRecords(context, 'job-run', [name])));
-      return [];
+      if (isGroup(kind) ? previous || isSearch(query) : !current.some((one) => isSelected(subject, one))) {
+        sought.push(subject);
+        return [];
+      }
+      const services = kind === 'stack' ? this.#servicesOf(name) : kind === 'service' ? [name] : [];
+      const ended = services.filter((service) => !current.some((one) => one.service === service));
+      return (await Promise.all(ended.map((service) => readRecords(context, 'job-run', [service])))).flatMap((runs) =>
+        tasksOf(lastRun(runs)),
+      );
     };
     const others = await Promise.all(subjects.map(findOthers));
     return [...current, ...others.flat(), ...(sought.length === 0 ? [] : await this.#findGone(sought))];
@@ -126,14 +144,16 @@ export class LogReader {
   async #findGone(subjects: readonly NamedSubject[]): Promise<Found[]> {
     const { agents, context, merger, mirror, query } = this.#options;
     // No instance has another name, and one invalid name would fail the request for all.
-    const names = subjects.map(({ name }) => name).filter((name) => /^[a-z0-9][a-z0-9-]{0,62}$/.test(name));
+    const names = subjects
+      .filter(({ name }) => /^[a-z0-9][a-z0-9-]{0,62}$/.test(name))
+      .map(({ kind, name }) => (kind === 'stack' ? `stack/${name}` : name));
     const { gone, unanswered } = await findGone(context, agents, names);
     for (const node of unanswered) merger.report({ type: 'unanswered', ...node });
     for (const { kind, name } of subjects) {
       // An instance has only one node, but each node may have instances of a service.
-      if (gone.some(({ instance_id: id }) => id === name)) continue;
+      if (!isGroup(kind) && gone.some(({ instance_id: id }) => id === name)) continue;
       this.#failed ||= unanswered.length > 0;
-      if (unanswered.length > 0 || kind === 'service' || context.signal.aborted || gone.some(({ service }) => service === name)) continue;
+      if (unanswered.length > 0 || isGroup(kind) || context.signal.aborted || gone.some(({ service }) => service === name)) continue;
       const known = [...mirror.entries(prefixOf(context.clusterId, 'instance'))].flatMap((kv) => parseEntry(context.clusterId, kv) ?? []);
       if (kind === 'instance') throw notFound(context, 'instance', [name], known);
       throw notFound(context, 'service', [name], [...(await listKind(context, 'service')), ...known]);
@@ -142,7 +162,7 @@ export class LogReader {
     return gone.filter((one) => (parseTimestamp(one.ended_at) ?? 0) >= sinceMs && (parseTimestamp(one.started_at) ?? 0) <= untilMs);
   }
 
-  #begin({ instance_id, node_id, service, started_at: startedAt }: Found, query: LogQuery): void {
+  #begin({ instance_id, node_id, service, stack, started_at: startedAt }: Found, query: LogQuery): void {
     const { after, context, merger } = this.#options;
     const instance = { service, instance_id, node_id };
     const key = keyOf(context.clusterId, 'instance', service, instance_id);
@@ -166,7 +186,8 @@ export class LogReader {
           next: 'Select fewer services',
         });
       count(1);
-      return this.#read(instance, key, { ...first, follow: false }, source).finally(() => count(-1));
+      const archived: LogQuery = { ...first, follow: false, archived: true, ...(stack !== undefined && { stack }) };
+      return this.#read(instance, key, archived, source).finally(() => count(-1));
     };
     this.#reading.set(name, read().catch(fail).finally(source.close));
   }
@@ -185,8 +206,6 @@ export class LogReader {
         for await (const items of agents.logs(instance, query, signal)) {
           inTime();
           for (const item of items) {
-            // An older agent ignores `until`.
-            if ('time' in item && (parseTimestamp(item.time) ?? 0) > (query.untilMs ?? Infinity)) continue;
             await source.put(item);
             if (signal.aborted) return;
             if (!('at' in item)) continue;
@@ -214,6 +233,11 @@ export class LogReader {
       await clock.sleep(againMs, signal).catch(() => undefined);
     }
   }
+}
+
+/** Checks whether a subject of this kind outlives its instances. */
+function isGroup(kind: LogSubject['kind']): boolean {
+  return kind === 'service' || kind === 'stack';
 }
 
 function isSearch({ grep, sinceMs, untilMs }: LogQuery): boolean {

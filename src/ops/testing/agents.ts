@@ -1,5 +1,5 @@
 // Agents in memory, for tests of operations and commands.
-import type { GoneInstance, LogItem, LogQuery, VolumeArchive } from '#api/agent-protocol.ts';
+import { type GoneInstance, goneNamesOf, type LogItem, type LogQuery, type VolumeArchive } from '#api/agent-protocol.ts';
 import type { GitRequest } from '#api/git-protocol.ts';
 import type { BuildQuestion } from '#api/build-protocol.ts';
 import type { ImageOfStack, PushRequest } from '#api/image-protocol.ts';
@@ -70,9 +70,7 @@ export class MemoryAgents implements Agents<never> {
   }
 
   async goneInstances(nodeId: string, name: string): Promise<GoneInstance[]> {
-    return (this.#node(nodeId).gone ?? []).filter(({ instance_id: id, service }) =>
-      name.split(',').some((one) => one === id || one === service),
-    );
+    return (this.#node(nodeId).gone ?? []).filter((one) => name.split(',').some((asked) => goneNamesOf(one).includes(asked)));
   }
 
   async usage(nodeId: string): Promise<NodeLoad> {

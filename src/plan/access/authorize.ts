@@ -123,6 +123,12 @@ export function stackScopeOf(person: Person, role: PersonRole, { owners }: Acces
   return new StackScope(stacksWith(person, role), owners);
 }
 
+/** Returns the stack through which the user sees a service; undefined with a role for the cluster, or if the user does not see it. */
+export function limitingStackOf(person: Person, service: string, { owners }: AccessFacts): string | undefined {
+  const stacks = roleIn(person) ? [] : stacksWith(person, 'viewer');
+  return stacks.find((stack) => stack === owners.stackOf(service, stacks));
+}
+
 /** Returns whether every role for the cluster reads all keys that begin with this text. */
 export function isOfViewers(clusterId: string, prefix: string): boolean {
   return [clusterPrefix, deployerPrefix].some((of) => prefix.startsWith(of(clusterId)));
@@ -191,7 +197,8 @@ function writeRefusal(person: Person, { after, before, key }: Request & { type: 
 function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): string | undefined {
   const { hasGrant = true, instance, isFiltered, service, volume } = call;
   const role = agentFunctions[call.function];
-  if (call.stack !== undefined) return lackOf(person, role, call.stack);
+  const isOfStack = call.stack !== undefined;
+  if (isOfStack && (service === undefined || !hasRole(person, role, call.stack))) return lackOf(person, role, call.stack);
   const lack = lackOf(person, role);
   if (lack === undefined || stacksWith(person, role).length === 0) return lack;
   const scope = stackScopeOf(person, role, facts);
@@ -201,6 +208,8 @@ function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): stri
   // An agent finds the output of an instance by its id alone.
   if (!scope.hasService(service) || (instance !== undefined && !isInstanceIdOf(service, instance)))
     return `${instance ?? service} is outside the stacks in which you are ${role}`;
+  // The archive of an agent may have output from a time when another stack had this name.
+  if (call.function === 'logs' && !isOfStack) return 'with a role for a stack, add stack=NAME to the request';
   // A terminal has the access of its app, and a tunnel reaches what an app with the machine's network does.
   return role === 'operator' && hasGrant ? `${service} has access to its machine, so ${lack}` : undefined;
 }

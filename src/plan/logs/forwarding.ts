@@ -1,4 +1,7 @@
-// The form in which lines go to a receiver, which is Loki's push API, and what its answers mean. Pure.
+// The form in which lines go to a receiver, which is Loki's push API, what its responses mean, and which nodes do not send. Pure.
+import type { Node } from '#model/core/generated.ts';
+import { logReasons } from '#model/logs/reasons.ts';
+import { functionRefusal } from '#plan/grants/node-policy.ts';
 
 /** The lines of one instance: its labels, and each line after its time in ns since 1970. */
 export interface LogStream {
@@ -6,10 +9,11 @@ export interface LogStream {
   values: [ns: string, text: string][];
 }
 
-/** Without `problem`, the receiver has the lines. `is_final`: it would refuse these lines again. */
+/** Without `problem`, the receiver has the lines. */
 export interface Delivery {
   problem?: string;
-  is_final?: boolean;
+  /** The lines may be the cause. `some`: the receiver has kept the valid ones. `all`: it may have kept none. */
+  refused?: 'all' | 'some';
 }
 
 /** The value of `logReceiverSecret`. */
@@ -23,10 +27,78 @@ export const batchBytes = 500_000;
 /** How long a receiver may take to answer. */
 export const deliveryMs = 10_000;
 
-/** Interprets the status of a receiver's response. Loki answers 400 for lines that are too old or too long, and keeps the others. */
-export function deliveryOf(status: number): Delivery {
-  if (status >= 200 && status < 300) return {};
-  return { problem: `the receiver answered ${status}`, is_final: status === 400 || status === 413 };
+/** Loki's status while it blocks a tenant. It then keeps nothing. */
+const blockedStatus = 260;
+/** In Loki's response if it has skipped single lines: for their age, their length or their order. */
+const skippedLines = /has timestamp too (?:old|new)|max entry size|total ignored: \d+ out of/i;
+
+/** Interprets a receiver's response. `body` matters only with the status 400. */
+export function deliveryOf(status: number, body = ''): Delivery {
+  if (status >= 200 && status < 300 && status !== blockedStatus) return {};
+  const problem = `the receiver responded with ${status}`;
+  if (status === 400 && skippedLines.test(body)) return { problem, refused: 'some' };
+  return status === 400 || status === 413 ? { problem, refused: 'all' } : { problem };
+}
+
+/**
+ * Decides what follows a response. Lines are discarded only if the receiver refuses them directly after it has accepted a test line
+ * (`isTested`), so one that refuses everything loses nothing.
+ */
+export function stepAfter(
+  { problem, refused }: Delivery,
+  streams: readonly LogStream[],
+  isTested: boolean,
+): 'done' | 'retry' | 'split' | 'test' | 'discard' {
+  if (problem === undefined) return 'done';
+  if (refused === undefined) return 'retry';
+  if (refused === 'all' && countLines(streams) > 1) return 'split';
+  return isTested ? 'discard' : 'test';
+}
+
+function countLines(streams: readonly LogStream[]): number {
+  return streams.reduce((sum, { values }) => sum + values.length, 0);
+}
+
+/** Splits at least two lines into two batches. Each stream keeps its order. */
+export function halvesOf(streams: readonly LogStream[]): [LogStream[], LogStream[]] {
+  const [first, second]: [LogStream[], LogStream[]] = [[], []];
+  let room = Math.floor(countLines(streams) / 2);
+  for (const { stream, values } of streams) {
+    if (room > 0) first.push({ stream, values: values.slice(0, room) });
+    if (room < values.length) second.push({ stream, values: values.slice(room) });
+    room = Math.max(0, room - values.length);
+  }
+  return [first, second];
+}
+
+/** Returns a test line. It has a stream of its own: Loki would refuse the older lines that wait for the same stream. */
+export function testStream(nowMs: number): LogStream {
+  return { stream: { program: 'log-forwarding' }, values: [[nanosecondsOf(Math.floor(nowMs)), 'test of log forwarding']] };
+}
+
+/** Few steps: each other text is a write to the store. */
+const delays = [
+  [86_400_000, 'a day'],
+  [3_600_000, 'an hour'],
+  [300_000, '5 minutes'],
+] as const;
+
+/** Returns the delay that a line of this age exceeds; undefined if it is not late. */
+export function delayOf(ageMs: number): string | undefined {
+  return delays.find(([ms]) => ageMs > ms)?.[1];
+}
+
+/** Returns why lines of a node are missing or late at the receiver. */
+export function forwardingProblemsOf(node: Node, isAlive: boolean): string[] {
+  const silence = whySilent(node, isAlive);
+  if (silence !== undefined) return [`it sends nothing: ${silence}`];
+  return (node.conditions ?? []).flatMap(({ message, reason }) => (Object.hasOwn(logReasons, reason) ? message : []));
+}
+
+/** Returns why a node sends no logs to any receiver; undefined if it does. */
+export function whySilent({ api_port: port, policy = {} }: Node, isAlive: boolean): string | undefined {
+  if (!isAlive) return 'its agent does not run, or does not reach the store';
+  return port === undefined ? 'its agent serves no API' : functionRefusal('logs', policy);
 }
 
 /** Returns the time of a line in ns. Within one millisecond, lines count up: receivers sort by time, and Loki drops equal lines of one time. */

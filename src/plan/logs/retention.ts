@@ -5,6 +5,7 @@ export interface ArchivedFile {
   path: string;
   service: string;
   instanceId: string;
+  stack?: string | undefined;
   /** When its output began and when the instance ended, ms since 1970. */
   startedMs: number;
   endedMs: number;

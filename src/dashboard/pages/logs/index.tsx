@@ -3,7 +3,7 @@ import { useMutation } from '@tanstack/react-query';
 import { useEffect, useLayoutEffect, useRef, useState } from 'react';
 import { useParams, useSearchParams } from 'wouter';
 import { useRecords } from '#dashboard/api/queries.ts';
-import { Empty, Failure, Notice, Page } from '#dashboard/ui/layout.tsx';
+import { Failure, Notice, Page } from '#dashboard/ui/layout.tsx';
 import { count } from '#dashboard/ui/text.tsx';
 import { TimeRangePicker, useTimeRange } from '#dashboard/ui/time-range.tsx';
 import { LogLine } from './line.tsx';
@@ -12,7 +12,7 @@ import { download, mostLines, type Selection, useLines } from './lines.ts';
 interface LogsProps {
   /** Of the service, the stack or the node. */
   name: string;
-  subjects: readonly string[];
+  subject: string;
   /** The user can choose one of these instead. `kind` is its parameter in the address. */
   parts?: { kind: 'instance' | 'service'; label: string; ids: readonly string[] };
 }
@@ -23,25 +23,24 @@ const limits = 'By default, nodes keep the last 16 to 32 MB of an instance, and 
 
 export function ServiceLogs({ service: { name } }: { service: { name: string } }) {
   const ids = useRecords('instance', name).data?.map(({ instance_id: id }) => id) ?? [];
-  return <Logs name={name} subjects={[`service/${name}`]} parts={{ kind: 'instance', label: 'Instance', ids }} />;
+  return <Logs name={name} subject={`service/${name}`} parts={{ kind: 'instance', label: 'Instance', ids }} />;
 }
 
 export function StackLogs({ stack, services }: { stack: string; services: readonly { service: string }[] }) {
   const ids = services.map(({ service }) => service).sort();
-  if (ids.length === 0) return <Empty title="The stack has no services yet" />;
-  return <Logs name={stack} subjects={ids.map((id) => `service/${id}`)} parts={{ kind: 'service', label: 'Service', ids }} />;
+  return <Logs name={stack} subject={`stack/${stack}`} parts={{ kind: 'service', label: 'Service', ids }} />;
 }
 
 export function NodeLogs() {
   const { id = '' } = useParams();
   return (
     <Page title="Logs" parents={[{ label: id, href: `/nodes/${id}` }]} summary="Of the programs of PhotonCloud on this node">
-      <Logs name={id} subjects={[`node/${id}`]} />
+      <Logs name={id} subject={`node/${id}`} />
     </Page>
   );
 }
 
-function Logs({ name, subjects, parts }: LogsProps) {
+function Logs({ name, subject, parts }: LogsProps) {
   const { kind = '', label, ids = [] } = parts ?? {};
   const [parameters, setParameters] = useSearchParams();
   const [range] = useTimeRange();
@@ -51,7 +50,7 @@ function Logs({ name, subjects, parts }: LogsProps) {
     setParameters(new URLSearchParams(entries.filter(([, one]) => one !== '')), { replace: true });
   };
   const previous = parameters.has('previous');
-  const selection = { subjects: part ? [`${kind}/${part}`] : [...subjects], previous, ...range, ...(grep && { grep }) };
+  const selection = { subjects: [part ? `${kind}/${part}` : subject], previous, ...range, ...(grep && { grep }) };
   return (
     <div className="column">
       <div className="row">
@@ -143,7 +142,7 @@ function Download({ selection, name }: { selection: Selection; name: string }) {
         <span className="muted" role="status">
           {saving.isPending && `Read ${count(lines, 'line')}…`}
           {saving.data === false && 'The file is incomplete. Its lines with # say why.'}
-          {saving.data === true && `The file has all that the nodes keep. ${limits}`}
+          {saving.data === true && `The file has all that the nodes keep of this selection, with previous instances. ${limits}`}
         </span>
       </div>
       {saving.error && !stop.current?.signal.aborted && <Failure error={saving.error} />}

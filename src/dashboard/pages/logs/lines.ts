@@ -77,7 +77,10 @@ export function useLines(input: Selection): Reading {
   return state;
 }
 
-/** Saves all lines as a text file, with a line for each part that is missing. Returns whether it is complete. Throws as `call`. */
+/**
+ * Saves all lines as a text file, even those of previous instances, with a line for each part that is missing. Returns whether it is
+ * complete. Throws as `call`.
+ */
 export async function download(input: Selection, name: string, onCount: (lines: number) => void, signal: AbortSignal): Promise<boolean> {
   // A browser can keep blobs on its disk.
   const parts: Blob[] = [];
@@ -89,7 +92,8 @@ export async function download(input: Selection, name: string, onCount: (lines: 
     if (!line || texts.push(`${line.from ? `${line.from.time} ${line.from.instance}` : '#'} ${printable(line.text)}\n`) < mostLines) return;
     onCount(mostLines * parts.push(new Blob(texts.splice(0))));
   };
-  const { failed } = await call('readLogs', input, { onProgress, signal });
+  // Only a search includes previous instances.
+  const { failed } = await call('readLogs', { ...input, since: input.since ?? '1970-01-01T00:00:00Z' }, { onProgress, signal });
   const href = URL.createObjectURL(new Blob([...parts, ...texts], { type: 'text/plain' }));
   Object.assign(document.createElement('a'), { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);

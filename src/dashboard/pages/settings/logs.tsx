@@ -60,7 +60,7 @@ function Enable({ host }: { host: string | undefined }) {
       showResult={(result) => (
         <Notice
           tone={result.warnings.length > 0 ? 'warn' : 'good'}
-          title={`${result.host} accepted a test line, and gets all logs from now on`}
+          title={`${result.host} accepted a test line, and is now the receiver of logs`}
         >
           {result.warnings.map((text) => (
             <Paragraph key={text} text={text} />

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import controller from '#schemas/controller.json' with { type: 'json' };
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { putAlive } from '#ops/testing/agents.ts';
@@ -18,7 +17,11 @@ export const tour: Tour = async (ops, context) => {
 
   await context.clock.advance(1000);
   assert.equal((await ops.enableLogForwarding(context, { url: 'http://other.example/push' })).warnings.length, 1);
-  const failure = { type: 'log_forwarding_failed', since, ...explain('log_forwarding_failed', { problem: 'the receiver answered 503' }) };
+  const failure = {
+    type: 'log_forwarding_failed',
+    since,
+    ...explain('log_forwarding_failed', { problem: 'the receiver responded with 503' }),
+  };
   const nodes = { failing: { conditions: [failure] }, fine: {}, lost: {}, private: { policy: { logs: false } } };
   for (const [id, more] of Object.entries(nodes)) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: '10.0.0.1', api_port: 9102, ...more });
@@ -30,8 +33,8 @@ export const tour: Tour = async (ops, context) => {
     problems.map(({ node_id: id }) => id),
     ['failing', 'lost', 'private'],
   );
-  await putAs(context, keyOf('demo', 'controller', 'c-4b1e90aa'), { ...controller.examples[0], version: '99.0.0' });
-  assert.match(JSON.stringify(await ops.logForwardingStatus(context)), /"fine","message":"its agent is older/);
+  const { warnings } = await ops.enableLogForwarding(context, receiver);
+  assert.match(warnings.join('\n'), /^lost sends nothing: .*\nprivate sends nothing: .*policy\.logs\)$/);
 
   assert.deepEqual(await ops.disableLogForwarding(context), { changed: true });
   assert.deepEqual(await ops.disableLogForwarding(context), { changed: false });

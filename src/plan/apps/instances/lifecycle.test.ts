@@ -236,6 +236,16 @@ test('every removal of a running app calls pre_stop: a deleted record, another r
   assert.deepEqual(kinds(restarted), ['stop_unit'], 'one that does not answer is not asked');
 });
 
+test('the removal of an instance whose record is deleted names its stack, for the archive of its output', () => {
+  const one = assignment('a', { ...none, stack: 'shop' });
+  const engines = {
+    docker: { known: true, value: [unit('a', { state: 'exited' })] },
+    process: undefined,
+  } satisfies NodeSnapshot['engines'];
+  const leaving = look({ ...running(one), assignments: [], leaving: [one], engines });
+  assert.partialDeepStrictEqual(planNode(later(leaving, 3000)).actions, [{ kind: 'remove_unit', stack: 'shop' }]);
+});
+
 // ---------------------------------------------------------------- restarts have pauses
 
 /** How an app behaves after each start: how long it runs, or that it never becomes ready. */

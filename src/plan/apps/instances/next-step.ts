@@ -267,7 +267,8 @@ function stepsTowardsGone(at: Position, why?: string): Steps {
   const { work, unit } = at;
   if (!unit) return { actions: [], blocked: [] };
   const reason = why ?? (work.origin === 'leaving' ? 'no longer assigned to this node' : `its desired state is ${work.assignment.desired}`);
-  const remove: NodeAction = { ...about(at), kind: 'remove_unit', unit: unit.id, reason };
+  const { stack } = work.assignment;
+  const remove: NodeAction = { ...about(at), kind: 'remove_unit', unit: unit.id, ...(stack !== undefined && { stack }), reason };
   if (outputIsDue(at.snapshot, work)) return at.blocked(reasonOf('output_pending'));
   if (unit.state !== 'running') return { actions: [remove], blocked: [] };
   const steps = stepsTowardsStop(at, reason);

@@ -445,7 +445,7 @@ export type NodeAction =
   /** Only starts the call. `hooks` of later snapshots has the result. */
   | (InstanceAct<'pre_stop'> & { unit: string; target: HookTarget })
   | (InstanceAct<'stop_unit'> & { unit: string; signal: string | undefined; timeoutS: number })
-  | (InstanceAct<'remove_unit'> & { unit: string })
+  | (InstanceAct<'remove_unit'> & { unit: string; stack?: string })
   /** `image`: its id. `names`: everything that finds it. */
   | (Action<'remove_image'> & { image: string; names: string[]; sizeBytes: number })
   /** `range`: the virtual addresses, if they belong to this machine. */

@@ -1,22 +1,25 @@
 // The dashboard's table of advice, against the catalogue of reasons.
 import assert from 'node:assert/strict';
-import { globSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { findAdvice, splitCode } from '#dashboard/ui/advice.ts';
+import { findAdvice, linksOf, splitCode } from '#dashboard/ui/advice.ts';
 import type { Row, Shape } from '#model/core/reason-row.ts';
-import { adviceOn } from '#model/explain/advice.ts';
+import { adviceOn, reportedMark } from '#model/explain/advice.ts';
 
-/** They need a machine's files, keys or SSH, or a decision that only their command prepares. */
+/** They need root on a machine, its files or SSH, or the network or the files of the user's computer. */
 const inTerminal = [
-  /^(install|init|dev|store|control-plane|cluster|doctor)\b/,
-  /^(cert (init|rotate-ca|revoke)|secret rotate-key|image push|get takeovers)/,
-  /^(backup restore|volume move) .*--(machine-is-off|to-revision)/,
+  /^(install|uninstall|init|dev|upgrade|store|control-plane|cluster (reconnect|recovery-key|seal))\b/,
+  /^(cert (init|root|rotate-ca$)|doctor (ingress|store with direct access))/,
+  /^(image push|secret encrypt|put|port-forward|login|dashboard)\b/,
 ];
 
+const lacksLink = (command: string): boolean =>
+  !findAdvice(command) && !inTerminal.some((known) => known.test(command.replace('photoncloud-ctl ', '')));
+
+const root = `${import.meta.dirname}/..`;
 const about = { node: 'n1', service: 'web', edit: 'photoncloud-ctl edit service web', instance: 'web/web-0-aaaaaa', run: 'web/r1' };
 
 test('each command in the advice of a reason has a link, unless it is known to need a terminal', async () => {
-  const root = `${import.meta.dirname}/..`;
   const modules = await Promise.all(
     globSync('src/model/*/*{reasons,failures}.ts', { cwd: root, exclude: ['**/testing/**'] }).map((file) => import(`${root}/${file}`)),
   );
@@ -34,10 +37,32 @@ test('each command in the advice of a reason has a link, unless it is known to n
     }),
   );
   assert.ok(commands.length > 300);
-  const missing = commands.filter(
-    (one) => !findAdvice(one) && !inTerminal.some((known) => known.test(one.replace('photoncloud-ctl ', ''))),
-  );
-  assert.deepEqual([...new Set(missing)], []);
+  assert.deepEqual([...new Set(commands.filter(lacksLink))], []);
+});
+
+test('so has each command in the errors and notes of operations', () => {
+  const exclude = ['**/*.test.ts', '**/testing/**', '**/install/**'];
+  const commands = globSync('{src/plan,src/ops,src/store,controller}/**/*.ts', { cwd: root, exclude }).flatMap((file) => {
+    const code = readFileSync(`${root}/${file}`, 'utf8').replaceAll(/^\s*(\/\/|\/?\*).*/gm, '');
+    // An expression stands for a name. A command whose verb or kind is computed is unknown here.
+    const texts = code.replaceAll(/(?<!\w)\$\{[^{}]*\}/g, 'x').match(/photoncloud-ctl (?!(delete )?x\b)[a-z][^`'"\n<\\)$]*/g) ?? [];
+    return texts.flatMap((text) => splitCode(text).filter((part) => part.startsWith('photoncloud-ctl ')));
+  });
+  assert.ok(commands.length > 200);
+  assert.deepEqual([...new Set(commands.filter(lacksLink))], []);
+});
+
+test('advice that a node has written leads to no action, and a command for a machine has no link', () => {
+  const hrefs = (text: string, isReported: boolean) => linksOf(splitCode(text), isReported).flatMap((one) => one?.href ?? []);
+  const hostile = 'photoncloud-ctl node delete n1 --force';
+  for (const details of [{ advice: `P${hostile.slice(1)}` }, { volume: `x; ${hostile};` }, { volume: 'x', slots: ['x;', hostile] }]) {
+    const advice = adviceOn('data_on_deleted_node', about, { slots: [], ...details });
+    assert.match(hrefs(advice, false).join(), /node\+delete/);
+    assert.doesNotMatch(hrefs(advice, reportedMark(details).is_reported === true).join(), /advice/);
+  }
+  assert.deepEqual(reportedMark({ problem: hostile, output: hostile }), {});
+  assert.deepEqual(hrefs('add a login: photoncloud-ctl registry login HOST', true), ['/settings/registries']);
+  assert.deepEqual(hrefs('run photoncloud-ctl doctor on the nodes too', false), []);
 });
 
 test('a command leads to the page of its subject, or without one to the list', () => {
@@ -48,6 +73,10 @@ test('a command leads to the page of its subject, or without one to the list', (
     'logs node/n1': '/nodes/n1/logs',
     'why node/NODE': '/nodes',
     'job logs backup/r1': '/jobs/backup/r1',
+    'doctor store': '/checks/store',
+    'stack export shop': '/stacks/shop/edit',
+    'scale web=2': '/services/web',
+    'debug shop-api-0-1a2b3c': '/services/shop-api/terminal',
     'node reboot --all --if-required': '/nodes',
     'node reboot --cancel': '/advice?command=photoncloud-ctl+node+reboot+--cancel',
   }))

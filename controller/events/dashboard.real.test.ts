@@ -137,6 +137,22 @@ test('advice leads to an action or to the editor of a record, and nothing change
   assert.equal((await getRecord(api, 'service', 'plain'))?.protocol, 'http');
 });
 
+test('a command in a message is no link, and one in the advice of a node is no action', async () => {
+  const command = 'photoncloud-ctl node delete n1 --force';
+  const conditions = [{ type: 'engine_failed', ...explain('engine_failed', { problem: `see ${command}`, advice: command }), since: night }];
+  await api.put(keyOf('demo', 'node', 'n2'), { node_id: 'n2', ip: '10.0.0.2', conditions });
+  for (const [path, times] of Object.entries({ '/': 2, '/nodes/n2': 1 })) {
+    await page.goto(api.url() + path);
+    await page
+      .locator('code', { hasText: command })
+      .nth(times - 1)
+      .waitFor();
+    assert.equal(await page.getByRole('link', { name: 'delete the node' }).count(), 0);
+  }
+  await page.goto(`${api.url()}/advice?command=${command}`);
+  await page.getByText('No present problem has exactly this advice').waitFor();
+});
+
 test('a service does not hide that its crashes are unknown, and the overview does not hide a gap', async () => {
   const path = `**${operationPath('listEvents')}`;
   await page.route(path, (route) => route.abort());

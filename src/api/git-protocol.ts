@@ -102,5 +102,8 @@ export async function* askGit(channel: WebSocket, request: object, moreCodes: re
   }
   if (end?.['state'] === 'done') return;
   const code = [...codes, ...moreCodes].find((one) => one === end?.['code']) ?? 'api_unreachable';
-  throw new PhotonError(code, shown(end?.['message']) ?? 'the connection to the builder closed', { next: shown(end?.['next']) });
+  // The dashboard makes actions of the commands in advice. These only lead to a page.
+  const next = shown(end?.['next']);
+  const isSafe = !/photoncloud-ctl(?! (image push|registry login|stack set-env) )/i.test(next ?? '');
+  throw new PhotonError(code, shown(end?.['message']) ?? 'the connection to the builder closed', { next: isSafe ? next : undefined });
 }

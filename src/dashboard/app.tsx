@@ -113,7 +113,8 @@ function Incomplete() {
 function PageLink({ label, needs = 'whoAmI', path }: PageRoute) {
   const [location] = useLocation();
   const href = path.replace(/\/:.*/, '');
-  const isCurrent = href === '/' ? /^\/($|stacks\/|services\/|events$|advice$)/.test(location) : `${location}/`.startsWith(`${href}/`);
+  const isCurrent =
+    href === '/' ? /^\/($|stacks\/|services\/|checks|events$|advice$)/.test(location) : `${location}/`.startsWith(`${href}/`);
   return (
     useMay(needs) && (
       <Link href={href} aria-current={isCurrent ? 'page' : undefined}>

@@ -38,6 +38,7 @@ export const routes: readonly PageRoute[] = [
   { path: '/nodes/:id/logs', page: lazy(async () => ({ default: (await import('./pages/logs/index.tsx')).NodeLogs })) },
   { path: '/secrets/:first?/:second?', page: Secrets, label: 'Secrets', needs: 'listSecrets' },
   { path: '/events', page: EventsPage },
+  { path: '/checks/:tab?', page: lazy(() => import('./pages/checks.tsx')) },
   { path: '/advice', page: lazy(async () => ({ default: (await import('./pages/advice.tsx')).Advice })) },
   { path: '/users', page: Users, label: 'Users', needs: 'listUsers' },
   { path: '/audit', page: Audit, label: 'Audit', needs: 'listAudit' },

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import dns from 'node:dns/promises';
 import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
 import { after, before, mock, test } from 'node:test';
 import packet from 'dns-packet';
+import { unzipSync } from 'fflate';
 import type { Page } from 'playwright-core';
 import { ClusterAgents } from '#api/cluster-agents.ts';
 import { checkAccessible } from '#e2e/harness/browser.ts';
@@ -168,6 +170,14 @@ test('Apply takes all chosen files', async () => {
   await button('Apply').click();
   await confirm('Apply');
   for (const name of ['one', 'two']) assert.equal((await stored<Service>('service', name)).name, name);
+});
+
+test('the advice to export a stack leads to its files in a zip file', async () => {
+  await visit('/advice?command=photoncloud-ctl stack export shop');
+  await button('Export').click();
+  const [saved] = await Promise.all([page.waitForEvent('download'), dialog().getByRole('button', { name: 'Export' }).click()]);
+  const files = unzipSync(await readFile(await saved.path()));
+  assert.match(Buffer.from(files['shop/compose.yaml'] ?? []).toString(), /image: localhost\/web:/);
 });
 
 test('a catalogue is added, and its app is installed with a host name and updated', async () => {

@@ -69,7 +69,7 @@ function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf
   return (
     <>
       {warnings.map((text) => (
-        <Notice key={text} tone="warn" title={<Sentence text={text} />} />
+        <Notice key={text} tone="warn" title={<Sentence text={text} isAdvice />} />
       ))}
       <p>On the new machine, install the package of PhotonCloud {version}. Then run this there in a terminal, as root.</p>
       {isIngress && (

@@ -5,13 +5,12 @@ import { useMay } from '#dashboard/api/person.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { findAdvice, isPlaceholder, type Remedy } from '#dashboard/ui/advice.ts';
+import { findAdvice, type Found, isPlaceholder, type Lookup, type Remedy } from '#dashboard/ui/advice.ts';
 import type { Difference } from '#dashboard/ui/changes.tsx';
-import { TextArea, TextField } from '#dashboard/ui/fields.tsx';
+import { SecretField, TextArea, TextField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
-import { Paragraph, wordsOf } from '#dashboard/ui/text.tsx';
-
-type Found = NonNullable<ReturnType<typeof findAdvice>>;
+import { Table } from '#dashboard/ui/table.tsx';
+import { count, Output, Paragraph, printable, wordsOf } from '#dashboard/ui/text.tsx';
 
 export function Advice() {
   const [search, setSearch] = useSearchParams();
@@ -33,26 +32,82 @@ export function Advice() {
           </div>
         </form>
       )}
-      {found &&
-        !missing &&
-        (found.remedy ? <Run key={found.command} {...found} remedy={found.remedy} /> : <Edit key={found.command} {...found} />)}
+      {found && !missing && <Content key={found.command} {...found} />}
     </Page>
   );
 }
 
-function Run({ command, label, names, remedy: { input, note, operation } }: Found & { remedy: Remedy }) {
-  const [isDone, setDone] = useState(false);
-  const { data: allowed } = useOperation('canI', { operation }, { watch: [] });
-  // A link can come from a text of a repository or an app.
+function Content(found: Found) {
+  const { command, remedy } = found;
+  if (remedy) return 'note' in remedy ? <Run {...found} remedy={remedy} /> : <Show {...remedy} />;
+  return command.endsWith(' cluster unseal') ? <Unseal command={command} /> : <Edit {...found} />;
+}
+
+function Show({ columns, input, operation }: Lookup) {
+  const table = (rows: Record<string, string | undefined>[]) => (
+    <Table
+      label="results"
+      rows={rows}
+      keyOf={(row) => JSON.stringify(row)}
+      textOf={(row) => columns.map((name) => row[name]).join(' ')}
+      columns={columns.map((name) => ({ title: wordsOf(name), cell: (row: (typeof rows)[number]) => printable(row[name] ?? '') }))}
+    />
+  );
+  return (
+    <Loaded query={useOperation(operation, input)}>
+      {(result: unknown) => (Array.isArray(result) ? table(result) : <Output label="Result" text={JSON.stringify(result, undefined, 2)} />)}
+    </Loaded>
+  );
+}
+
+function Unseal({ command }: { command: string }) {
+  const [share, setShare] = useState('');
+  return (
+    <div className="card padded column">
+      <p>The controllers keep each share of the master key until they have enough. Other operators can enter theirs on this page too.</p>
+      <div className="row">
+        <Action
+          label="Enter a share"
+          look="primary"
+          title="Unseal the cluster"
+          operation="unsealKey"
+          input={{ shares: [share.trim()] }}
+          command={command}
+          onClose={() => setShare('')}
+          showResult={({ shares_needed: needed, warnings }) => (
+            <Notice
+              tone={needed === 0 ? 'good' : 'warn'}
+              title={needed === 0 ? 'The cluster is unsealed' : `The cluster is still sealed: it needs ${count(needed, 'more share')}`}
+            >
+              {warnings.map((text) => (
+                <Paragraph key={text} text={text} />
+              ))}
+            </Notice>
+          )}
+        >
+          <SecretField label="Share" required value={share} onChange={({ target }) => setShare(target.value)} />
+        </Action>
+      </div>
+    </div>
+  );
+}
+
+function Run({ command, label, names, remedy: { input, note, operation } }: Omit<Found, 'remedy'> & { remedy: Remedy }) {
+  const [done, setDone] = useState<{ note: string | undefined }>();
+  const { stack } = input as { stack?: string };
+  const { data: allowed } = useOperation('canI', { operation, stack }, { watch: [] });
+  // Any web page or e-mail can have a link to this address.
   const problems = useOperation('listProblems', {});
-  const cause = problems.data?.find(({ advice }) => `${advice} `.replaceAll(/[.,;] /g, ' ').includes(`${command} `));
-  if (isDone) return <Done />;
+  const cause = problems.data?.find(
+    ({ advice, is_reported: isReported }) => !isReported && `${advice} `.replaceAll(/[.,;] /g, ' ').includes(`${command} `),
+  );
+  if (done) return <Done {...done} />;
   return (
     <div className="card padded column">
       {cause && <Paragraph text={`${cause.subject}: ${cause.message}`} />}
-      {!cause && !problems.isPending && (
+      {!cause && problems.isSuccess && (
         <Notice tone="warn" title="No present problem has exactly this advice">
-          <p>Check where the link came from: a repository or an app can put such advice into a message.</p>
+          <p>Continue only if you trust the place that the link came from.</p>
         </Notice>
       )}
       <Paragraph text={`${note}.`} />
@@ -64,13 +119,20 @@ function Run({ command, label, names, remedy: { input, note, operation } }: Foun
           title={`Confirm: ${label}`}
           operation={operation}
           input={input}
+          stack={stack}
           changes={[{ subject: names[0] ?? 'cluster', action: operation.startsWith('delete') ? 'delete' : 'update', notes: [note] }]}
           command={command}
-          onDone={() => setDone(true)}
+          onDone={(result) => setDone({ note: unfinishedOf(result) })}
         />
       </div>
     </div>
   );
+}
+
+/** An operation that waits reports in its result that it has not finished. */
+function unfinishedOf(result: unknown): string | undefined {
+  const { outcome = 'done', pending } = (result ?? {}) as Partial<ResultOf<'restoreRevision'>>;
+  return outcome === 'done' ? undefined : `It has not finished (${wordsOf(outcome).toLowerCase()}). ${pending?.about ?? ''}`;
 }
 
 function Done({ note }: { note?: string | undefined }) {

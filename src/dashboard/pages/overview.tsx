@@ -32,7 +32,7 @@ export function Overview() {
   );
   return (
     <Page title="Overview" summary={cluster && `Cluster ${cluster.cluster_id} · ${cluster.environment}`} actions={mayDeploy && deploy}>
-      <Section title="Problems" note={problems.data?.length || undefined}>
+      <Section title="Problems" note={problems.data?.length || undefined} actions={<Link href="/checks">Check the cluster</Link>}>
         <Loaded query={problems}>
           {(found) =>
             found.length > 0 ? (
@@ -68,19 +68,33 @@ export function Overview() {
 }
 
 const mostMarks = 24;
+const firstStacks = 12;
 
 function Stacks({ services }: { services: readonly ServiceSummary[] }) {
-  const [limit, setLimit] = useState(12);
-  const stacks = [...Map.groupBy(byUrgency(services), ({ stack }) => stack)].filter(([stack]) => stack !== undefined);
-  if (stacks.length === 0) return null;
-  const more = <QuietButton onClick={() => setLimit(limit + 60)}>Show more</QuietButton>;
+  const [limit, setLimit] = useState(firstStacks);
+  const [search, setSearch] = useState('');
+  const all = [...Map.groupBy(byUrgency(services), ({ stack }) => stack)].filter(([stack]) => stack !== undefined);
+  if (all.length === 0) return null;
+  const stacks = all.filter(([stack]) => stack?.includes(search.trim().toLowerCase()));
+  const actions = (all.length > firstStacks || search !== '') && (
+    <>
+      <input
+        type="search"
+        aria-label="Search stacks"
+        placeholder="Search stacks"
+        value={search}
+        onChange={({ target }) => setSearch(target.value)}
+      />
+      {stacks.length > limit && <QuietButton onClick={() => setLimit(limit + 60)}>Show more</QuietButton>}
+    </>
+  );
   return (
-    <Section title="Stacks" note={stacks.length} actions={stacks.length > limit && more}>
+    <Section title="Stacks" note={stacks.length} actions={actions}>
       <div className="stacks">
         {stacks.slice(0, limit).map(([stack, own]) => (
           <Link key={stack} href={`/stacks/${stack}`} className="card padded column">
             <span className="row">
-              <strong className="grow clipped">{stack}</strong>
+              <strong className="grow">{stack}</strong>
               {own[0] && <ServiceStatus service={own[0]} />}
             </span>
             <small className="muted clipped">

@@ -24,7 +24,7 @@ export function Peers() {
           { title: 'Actions', cell: (peer) => peer.type === 'device' && <DeleteDevice peer={peer} /> },
         ]}
       />
-      <Paragraph className="muted" text="To add a device, run this on it: photoncloud-ctl peer add NAME" />
+      <Paragraph className="muted" text="To add a device, run this on it: photoncloud-ctl peer add NAME" isAdvice />
     </Section>
   );
 }

@@ -66,7 +66,7 @@ export function RebalanceProgress() {
         .filter(({ state }) => state !== undefined && state !== 'done')
         .map((step) => (
           <p key={`${nameOf(step)} ${step.to}`}>
-            <Sentence text={printable(`${nameOf(step)} to ${step.to}: ${step.state}${step.problem ? `, ${step.problem}` : ''}`)} />
+            <Sentence text={`${nameOf(step)} to ${step.to}: ${step.state}${step.problem ? `, ${step.problem}` : ''}`} />
           </p>
         ))}
       <div className="row">

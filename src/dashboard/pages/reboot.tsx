@@ -54,10 +54,11 @@ function RebootProgress({ node }: { node: string }) {
   const { data: [run] = [], isFetchedAfterMount } = useRecords('reboot');
   const { advice = '', message = 'waiting for a controller', outcome } = (isFetchedAfterMount && run) || {};
   const isOwn = run?.steps.some(({ node_id: id }) => id === node);
-  const ended = outcome === 'done' && isOwn ? `${node} has rebooted` : `Stopped: ${message}. ${advice}`;
+  const ended = outcome === 'done' && isOwn ? `${node} has rebooted` : `Stopped: ${message}. `;
   return (
     <p role="status">
       <Sentence text={outcome === undefined ? message : ended} />
+      <Sentence text={outcome === undefined ? '' : advice} isAdvice />
     </p>
   );
 }

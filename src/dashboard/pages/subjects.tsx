@@ -6,16 +6,17 @@ import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Table } from '#dashboard/ui/table.tsx';
 import { Paragraph, QuietButton, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 
-export type ServiceSummary = ResultOf<'listServices'>[number] & { hasProblem: boolean };
+/** `hasProblem` is undefined while the problems are unknown. */
+export type ServiceSummary = ResultOf<'listServices'>[number] & { hasProblem: boolean | undefined };
 export type Problem = ResultOf<'listProblems'>[number];
 
 export function serviceOf({ subject }: Problem): string | undefined {
   return /^(?:service|instance|job-run)\/([^/ ]+)/.exec(subject)?.[1];
 }
 
-export function withProblems(services: ResultOf<'listServices'> | undefined, problems: readonly Problem[] = []): ServiceSummary[] {
-  const names = new Set(problems.map(serviceOf));
-  return (services ?? []).map((one) => ({ ...one, hasProblem: names.has(one.service) }));
+export function withProblems(services: ResultOf<'listServices'> | undefined, problems: readonly Problem[] | undefined): ServiceSummary[] {
+  const names = problems && new Set(problems.map(serviceOf));
+  return (services ?? []).map((one) => ({ ...one, hasProblem: names?.has(one.service) }));
 }
 
 /** The records that the state of a service depends on. */
@@ -26,6 +27,7 @@ const urgency: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
 export function stateOf({ state, ready, desired, is_job: isJob, hasProblem }: ServiceSummary): { tone: Tone; label: string } {
   if (state === 'waiting' && isJob) return { tone: 'idle', label: 'Waiting' };
   if (state === 'waiting' && ready < desired) return { tone: 'warn', label: 'Not ready' };
+  if (state === 'waiting' && hasProblem === undefined) return { tone: 'idle', label: 'Unknown' };
   if (state === 'waiting') return hasProblem ? { tone: 'warn', label: 'Update blocked' } : { tone: 'busy', label: 'Updating' };
   return { tone: state === 'failed' ? 'bad' : state === 'stopped' ? 'idle' : 'good', label: wordsOf(state) };
 }
@@ -42,16 +44,20 @@ export function ServiceStatus({ service }: { service: ServiceSummary }) {
 
 const nodeTones = { active: 'good', failed: 'bad', draining: 'busy', pending: 'idle', provisioning: 'busy' } as const;
 
-/** Returns whether the records of a node may be outdated: its agent does not report, or that is unknown. */
-export function useIsSilent(node: string): boolean {
-  const { data = [], isError } = useOperation('listProblems', {});
+/** Returns whether the records of a node may be outdated: its agent does not report, or that is unknown. Undefined while it loads. */
+export function useIsSilent(node: string): boolean | undefined {
+  const { data, isError } = useOperation('listProblems', {});
   return (
-    isError || data.some(({ reason, subject }) => subject === `node/${node}` && ['node_doubt', 'node_lost', 'node_failed'].includes(reason))
+    isError ||
+    data?.some(({ reason, subject }) => subject === `node/${node}` && ['node_doubt', 'node_lost', 'node_failed'].includes(reason))
   );
 }
 
+const unsure = (isSilent: boolean | undefined) => (isSilent ? <Status tone="warn">Unknown</Status> : <Status tone="idle">…</Status>);
+
 export function NodeStatus({ node: { intent, node_id: id, state = 'pending' } }: { node: RecordOf<'node'> }) {
-  if (useIsSilent(id) && state === 'active') return <Status tone="warn">Unknown</Status>;
+  const isSilent = useIsSilent(id);
+  if (isSilent !== false && state === 'active') return unsure(isSilent);
   if (state === 'active' && intent === 'cordoned') return <Status tone="idle">Cordoned</Status>;
   return <Status tone={nodeTones[state]}>{wordsOf(state)}</Status>;
 }
@@ -66,16 +72,23 @@ export const instanceTones: Record<RecordOf<'instance'>['state'], Tone> = {
 };
 
 export function InstanceStatus({ instance: { node_id: node, state } }: { instance: RecordOf<'instance'> }) {
-  if (useIsSilent(node) && state === 'ready') return <Status tone="warn">Unknown</Status>;
+  const isSilent = useIsSilent(node);
+  if (isSilent !== false && state === 'ready') return unsure(isSilent);
   return <Status tone={instanceTones[state]}>{wordsOf(state)}</Status>;
 }
 
+const firstLinks = 5;
+
 export function ServiceLinks({ names }: { names: readonly string[] }) {
+  const [limit, setLimit] = useState(firstLinks);
   if (names.length === 0) return <span className="muted">None</span>;
-  return names.map((name, at) => (
+  return names.slice(0, limit).map((name, at) => (
     <Fragment key={name}>
       {at > 0 && ', '}
       <Link href={`/services/${name}`}>{name}</Link>
+      {at === limit - 1 && names.length > limit && (
+        <QuietButton onClick={() => setLimit(names.length)}>and {names.length - limit} more</QuietButton>
+      )}
     </Fragment>
   ));
 }
@@ -140,13 +153,13 @@ export function Problems({ problems }: { problems: ResultOf<'listProblems'> }) {
   const [limit, setLimit] = useState(firstProblems);
   return (
     <ul className="card list">
-      {problems.slice(0, limit).map(({ subject, severity, since, message, advice }) => (
+      {problems.slice(0, limit).map(({ subject, severity, since, message, advice, is_reported: isReported }) => (
         <li key={`${subject} ${message}`} className="problem">
           <Status tone={severities[severity]}>{wordsOf(severity)}</Status>
           <div>
             <Subject subject={subject} />
             <Paragraph text={message} />
-            <Paragraph className="muted" text={advice} />
+            <Paragraph className="muted" text={advice} isAdvice isReported={isReported} />
           </div>
           <small className="muted">{since && <Time at={since} />}</small>
         </li>

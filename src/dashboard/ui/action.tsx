@@ -128,6 +128,8 @@ const granting = new Set<OperationName>([
   'undoRollout',
   'approveCommit',
   'startDatabaseRotation',
+  'pullStack',
+  'restoreRevision',
   'putRecord',
   'writeEdit',
   'setSecret',

@@ -1,6 +1,5 @@
 // Maps the commands in advice and errors to the dashboard: to a page, or to an action that pages/advice.tsx offers.
-// Guarantees: a text can come from a node or an app, so it only chooses a row and plain names. No link leaves the dashboard, and none
-// changes anything by itself.
+// Guarantees: a text only chooses a row and plain names. No link leaves the dashboard, and none changes anything by itself.
 import type { InputOf, OperationName } from '#dashboard/api/types.ts';
 
 /** An operation that does what a command does. `note`: its effect, for the confirmation. */
@@ -10,15 +9,29 @@ export interface Remedy {
   note: string;
 }
 
+/** An operation that only reads. `columns`: the fields of a table, if its result is a list. */
+export interface Lookup {
+  operation: OperationName;
+  input: object;
+  columns: readonly string[];
+}
+
 /** The words of a command, where `*` is an argument; the text of its link; and the address or action. `$1` is the first argument. */
-type Row = readonly [words: string, label: string, target: string | ((first: string, second: string, third: string) => Remedy)];
+type Row = readonly [words: string, label: string, target: string | ((first: string, second: string, third: string) => Remedy | Lookup)];
 
 function run<N extends OperationName>(operation: N, input: InputOf<N>, note: string): Remedy {
   return { operation, input, note };
 }
 
+function show<N extends OperationName>(operation: N, input: InputOf<N>, ...columns: string[]): Lookup {
+  return { operation, input, columns };
+}
+
 /** The address of the page that runs the command itself. */
 const here = '/advice';
+
+const pullNote = 'a rollout brings the images that the tags name now, also to databases';
+const offNote = 'Make sure first that the lost machine is off: otherwise two copies are written';
 
 /** The first row that matches the start of a command decides. */
 // biome-ignore format: a table
@@ -30,15 +43,21 @@ const rows: readonly Row[] = [
   ['logs (?:service/)?(?![\\w-]+/)*', 'open the logs', '/services/$1/logs'],
   ['logs node/*', 'open the logs of the node $1', '/nodes/$1/logs'],
   ['(?:status|problems|stack list)', 'open the overview', '/'],
+  ['doctor (cert|store|availability|network|os)(?: os)?$', 'check the cluster', '/checks/$1'],
+  ['doctor$', 'check the cluster', '/checks'],
   ['events', 'open the events', '/events'],
   ['rollout (?:undo|history) *', 'open the revisions of $1', '/services/$1/revisions'],
-  ['(?:rollout \\w+|domain \\w+|delete service|db detach) *', 'open $1', '/services/$1'],
+  ['delete service * --force', 'delete the service $1', (id) => run('deleteRecords', { kind: 'service', ids: [id], force: true }, 'it stops, even if others need it')],
+  ['(?:rollout \\w+ |domain \\w+ |delete service[ /]|db detach |scale )*(?:=\\w+)?', 'open $1', '/services/$1'],
+  ['debug *-\\d+-[0-9a-f]{6}', 'open a terminal of $1', '/services/$1/terminal'],
+  ['(?:debug|db shell) *', 'open a terminal of $1', '/services/$1/terminal'],
   ['env \\w+ *', 'open the settings of $1', '/services/$1/settings'],
   ['job (?:logs|stop) *', 'open the run', '/jobs/$1'],
   ['job run *', 'open the job $1', '/jobs/$1'],
   ['stack (?:history|diff|rollback) *', 'open the deployments of $1', '/stacks/$1/deployments'],
   ['stack (?:set-env|unset-env|env) *', 'open the variables of $1', '/stacks/$1/variables'],
   ['stack edit *', 'edit the files of $1', '/stacks/$1/edit'],
+  ['stack export *', 'export the files of $1', '/stacks/$1/edit'],
   ['stack deploy * --from', 'connect the repository', '/deploy?from=repository&stack=$1'],
   ['stack deploy *', 'deploy the stack', '/deploy?stack=$1'],
   ['stack deploy', 'deploy a stack', '/deploy'],
@@ -46,20 +65,43 @@ const rows: readonly Row[] = [
   ['apply', 'apply a file', '/deploy?from=file'],
   ['(?:catalog|app search)', 'open the catalogues', '/deploy?from=catalog'],
   ['db (?:restore|rotate|upgrade|cancel|allow|disallow|attach) *', 'open the database server $1', '/databases/$1'],
-  ['db (?:list|create)', 'open the databases', '/databases'],
+  ['db (?:list|create|upgrade)', 'open the databases', '/databases'],
   ['backup target', 'open the backup targets', '/settings/backups'],
   ['registry', 'open the registry logins', '/settings/registries'],
   ['alert', 'open the alert channels', '/settings/alerts'],
   ['log-forwarding', 'open the forwarding of logs', '/settings/logs'],
   ['secret (?:set|create|list|delete)', 'open the secrets', '/secrets'],
   ['node (?:uncordon|drain|reboot) *', 'open the node $1', '/nodes/$1'],
-  ['(?:node (?:list|add|approve|reject|token|reboot(?! --cancel))|get nodes|peer (?:list|delete)|rebalance(?! --cancel))', 'open the nodes', '/nodes'],
+  ['(?:node (?:list|add|approve|reject|token|leave$|reboot(?! --cancel))|get nodes|peer (?:list|delete)|rebalance(?! --cancel))', 'open the nodes', '/nodes'],
   ['audit', 'open the audit log', '/audit'],
   ['(?:user|token|session|passkey)', 'open the users', '/users'],
   ['auth whoami', 'open your account', '/account'],
   ['edit (cluster)', 'edit the record of the cluster', here],
   ['edit * *(?: --force)?', 'edit the $1 $2', here],
+  ['edit *(?: --force)?$', 'edit the record $1', here],
+  ['cluster unseal', 'unseal the cluster', here],
+  ['get *$', 'see the records of $1', (kind) => show('getRecords', { kind })],
+  ['cert list', 'see the certificates', () => show('listCertificates', {}, 'holder', 'node_id', 'state', 'expires_at')],
+  ['tls list', 'see the certificates of host names', () => show('listHostCertificates', {}, 'host', 'node_id', 'state', 'expires_at')],
+  ['cert rotate-ca --status', 'see the state of the rotation', () => show('caRotationStatus', {})],
+  ['policy explain * *', 'see whether $1 may call $2', (source, target) => show('explainPolicy', { source, target })],
+  ['policy suggest', 'see the missing policies', () => show('suggestMissingPolicies', {})],
+  ['stack pull * *', 'update the image of $2', (stack, service) => run('pullStack', { stack, services: [service] }, pullNote)],
+  ['stack pull *', 'update the images of $1', (stack) => run('pullStack', { stack }, pullNote)],
+  ['stack start *', 'start the stack $1', (stack) => run('startStack', { stack }, 'its stopped services start')],
+  ['stack delete *(?: --force)? --purge', 'purge the stack $1', (stack) => run('deleteStack', { stack, force: true, purge: true }, 'its services, history, variables and secrets are deleted for good')],
+  ['grant revoke *', 'revoke the host access of $1', (service) => run('revokeGrant', { service }, 'the instances that use it stop')],
+  ['cluster confirm-restore', 'confirm the restore', () => run('confirmRestore', {}, 'the cluster continues, and stops the instances that its backup does not know')],
+  ['network enable', 'turn the network on', () => run('enableNetwork', {}, 'the nodes connect their containers by WireGuard')],
+  ['secret rotate-key --key-is-lost', 'replace the lost master key', () => run('rotateKey', { is_lost: true }, 'the secrets of the lost key stay unreadable, and must be set again')],
+  ['secret rotate-key', 'rotate the master key', () => run('rotateKey', {}, 'all secrets are encrypted with a new key')],
+  ['cert revoke --fingerprint *', 'revoke the certificate', (fingerprint) => run('revokeCertificates', { fingerprint, reason: 'not on record', reissue: true }, 'no peer accepts it any more')],
+  ['volume move * --to * --machine-is-off', 'continue $1 on $2', (name, to) => run('moveVolume', { name, to, machineIsOff: true }, `the app continues with the older copy there. ${offNote}`)],
+  ['backup restore * --machine-is-off', 'restore $1 on another node', (slots) => run('restoreBackup', { slots, isMachineOff: true }, `the app continues with its last backup. ${offNote}`)],
+  ['backup restore * --at ([\\w:.+-]+) --to-revision *', 'restore $1 as before the update', (slots, at, toRevision) => run('restoreRevision', { slots, at, toRevision }, 'it gets the data and the revision of that time; its present data is kept as another volume')],
+  ['node leave *', 'remove the node $1', (node) => run('leaveNode', { node, timeoutMs: 3_600_000 }, 'it is drained, and then deleted. Keep this page open until then')],
   ['grant add *', 'review the host access of $1', (service) => run('addGrant', { services: [service] }, 'the next step shows the access that it asks for')],
+  ['grant add$', 'open the overview', '/'],
   ['backup include *', 'include $1 in backups', (name) => run('includeInBackups', { name, isIncluded: true }, 'backups include it from now on')],
   ['backup exclude *', 'exclude $1 from backups', (name) => run('includeInBackups', { name, isIncluded: false }, 'it gets no more backups')],
   ['volume move * --cancel', 'cancel the move of $1', (name) => run('cancelMove', { name }, 'the data stays where it was')],
@@ -90,8 +132,17 @@ export function isPlaceholder(argument: string): boolean {
   return /^[A-Z][A-Z_/]*$/.test(argument);
 }
 
-/** Returns what the dashboard has for a command; undefined if it needs a terminal. `command` of the result: the part that counts. */
-export function findAdvice(text: string): { command: string; names: string[]; label: string; href: string; remedy?: Remedy } | undefined {
+/** What the dashboard has for a command. `command`: the part of it that counts. */
+export interface Found {
+  command: string;
+  names: string[];
+  label: string;
+  href: string;
+  remedy?: Remedy | Lookup;
+}
+
+/** Returns what the dashboard has for a command; undefined if it needs a terminal. */
+export function findAdvice(text: string): Found | undefined {
   for (const { pattern, row } of patterns) {
     const [command, ...names] = pattern.exec(text) ?? [];
     if (command === undefined || names.some((name) => name.includes('..'))) continue;
@@ -109,6 +160,15 @@ export function findAdvice(text: string): { command: string; names: string[]; la
     return { ...found, href: names.some(isPlaceholder) ? (/^\/(nodes|jobs|databases|deploy)/.exec(target)?.[0] ?? '/') : fill(target) };
   }
   return undefined;
+}
+
+/** Returns the link for each part of `splitCode` that has one. `isReported`: a node may have written it, so it leads to no action. */
+export function linksOf(parts: readonly string[], isReported = false): (Found | undefined)[] {
+  return parts.map((part, at) => {
+    const isForMachine = /^ on the nodes?\b/.test(parts[at + 1] ?? '');
+    const found = at % 2 === 1 && !isForMachine ? findAdvice(part) : undefined;
+    return isReported && found?.href.startsWith(here) ? undefined : found;
+  });
 }
 
 /** Splits a message into prose and code, alternately. Code is a command, or words in backticks. */

@@ -61,7 +61,7 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
           {differences.length > 0 && <Differences differences={differences} />}
           {notes.map((note) => (
             <p key={note} className="muted">
-              <Sentence text={note} />
+              <Sentence text={note} isAdvice />
             </p>
           ))}
         </li>
@@ -76,7 +76,7 @@ export function Planned({ preview: { changes, actions, blocked, warnings = [] } 
     <>
       <Changes changes={changes.map((change) => ({ ...change, subject: `${change.kind}/${change.id}` }))} />
       {[...warnings, ...new Set(blocked.map(({ message }) => message))].map((text) => (
-        <Notice key={text} tone="warn" title={<Sentence text={text} />} />
+        <Notice key={text} tone="warn" title={<Sentence text={text} isAdvice={warnings.includes(text)} />} />
       ))}
       {actions.length > 0 && (
         <details>

@@ -138,7 +138,7 @@ export function Failure({ error }: { error: Error }) {
         </p>
       )}
       {expected && <p>Expected: {expected}</p>}
-      {advice && <Paragraph text={advice} />}
+      {advice && <Paragraph text={advice} isAdvice />}
     </Notice>
   );
 }

@@ -92,7 +92,7 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
               <code className="grow">{printable(key)}</code>
               <small className="muted">{place}</small>
             </div>
-            <Paragraph className="muted" text={printable(text)} />
+            <Paragraph className="muted" text={text} isAdvice={place === undefined} />
           </li>
         ))}
     </ul>

@@ -1,7 +1,7 @@
 // Small pieces of text: states, times, commands and output. All of them show their content as text, never as markup.
 import { type MouseEvent, type ReactNode, useState, useSyncExternalStore } from 'react';
 import { Link } from 'wouter';
-import { findAdvice, splitCode } from './advice.ts';
+import { linksOf, splitCode } from './advice.ts';
 
 /** The only use of colour. */
 export type Tone = 'good' | 'busy' | 'warn' | 'bad' | 'idle';
@@ -80,24 +80,34 @@ export function Command({ text }: { text: string }) {
   );
 }
 
-/** A message of the API as a sentence. Its commands become links; the words in backticks are code. */
-export function Sentence({ text }: { text: string }) {
+interface SentenceProps {
+  text: string;
+  /** The controller has written it, so its commands become links. A message can have the words of an app or a node, and gets none. */
+  isAdvice?: boolean;
+  /** A node may have written a part of the advice. */
+  isReported?: boolean | undefined;
+}
+
+/** A text of the API as a sentence. Commands and the words in backticks are code. */
+export function Sentence({ text, isAdvice, isReported }: SentenceProps) {
+  // Split first: without its escape sequences, a text could have a command that the controller has not seen in it.
   const parts = splitCode(text);
-  const shown = parts.map((part, at) => (at % 2 === 0 && findAdvice(parts[at + 1] ?? '') ? part.replace(/\b[Rr]un:? $/, '') : part));
+  const links = isAdvice ? linksOf(parts, isReported) : [];
+  const shown = parts.map((part, at) => printable(links[at + 1] ? part.replace(/\b[Rr]un:? $/, '') : part));
   const capital = (words: string): string => words.replace(/^[a-z](?=[a-z]*,? )/, (first) => first.toUpperCase());
   return shown.map((part, at) => {
     if (at % 2 === 0) return at === 0 ? capital(part) : part;
-    const advice = findAdvice(part);
-    if (advice)
+    const link = links[at];
+    if (link)
       return (
-        <Link key={at} href={advice.href} className="advice" onClick={keepDialog}>
-          {/(^|\. )$/.test(shown[at - 1] ?? '') ? capital(advice.label) : advice.label}
+        <Link key={at} href={link.href} className="advice" onClick={keepDialog}>
+          {/(^|\. )$/.test(shown[at - 1] ?? '') ? capital(link.label) : link.label}
         </Link>
       );
     return (
       <span key={at}>
         <code>{part}</code>
-        {part.startsWith('photoncloud-ctl ') && ' (in a terminal)'}
+        {isAdvice && part.startsWith('photoncloud-ctl ') && ' (in a terminal)'}
       </span>
     );
   });
@@ -111,10 +121,10 @@ function keepDialog(event: MouseEvent<HTMLAnchorElement>): void {
 }
 
 /** A `Sentence` as a paragraph of its own. */
-export function Paragraph({ text, className }: { text: string; className?: string }) {
+export function Paragraph({ className, ...sentence }: SentenceProps & { className?: string }) {
   return (
     <p className={className}>
-      <Sentence text={text} />
+      <Sentence {...sentence} />
     </p>
   );
 }

@@ -10,3 +10,10 @@ export const hostOf = (text: string): string =>
 /** Returns the `seed` of an app. With the same one, its dry run and its deployment have the same passwords. */
 export const newSeed = (): string =>
   [...crypto.getRandomValues(new Uint8Array(32))].map((byte) => byte.toString(16).padStart(2, '0')).join('');
+
+/** Lets the browser save a file. */
+export function saveFile(name: string, content: Blob): void {
+  const href = URL.createObjectURL(content);
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

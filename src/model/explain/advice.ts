@@ -18,6 +18,16 @@ export function adviceOn(code: string, about: Partial<About> = {}, details: Read
   }
 }
 
+/**
+ * Returns a mark if the advice for these details may have a command that is not the catalogue's. A node can report any details.
+ * `problem` and `output` are parts of the sentence only.
+ */
+export function reportedMark({ output: _output, problem: _problem, ...others }: Readonly<Record<string, unknown>> = {}): {
+  is_reported?: true;
+} {
+  return /photoncloud-ctl/i.test(JSON.stringify(others)) ? { is_reported: true } : {};
+}
+
 /** Returns the advice for a reason as a sentence, for the next step of an error. */
 export function nextStep(code: ReasonCode, about: Partial<About> = {}, details: object = {}): string {
   const advice = adviceOn(code, about, { ...details });

@@ -6,7 +6,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import type { Change } from '#dashboard/ui/changes.tsx';
 import { CheckField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
-import { ctl, flags, Paragraph, printable, Sentence } from '#dashboard/ui/text.tsx';
+import { ctl, flags, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
 import { localValue } from '#dashboard/ui/time-range.tsx';
 import { consumersOf, type Server } from './servers.tsx';
 
@@ -18,7 +18,7 @@ export function RestoreWindows(server: Server) {
   return (
     <Section title="Restore window" note="Operators can restore to any time in it" actions={windows.length > 0 && <Restore {...server} />}>
       {problems.map((text) => (
-        <Notice key={text} tone="warn" title={<Sentence text={printable(text)} />} />
+        <Notice key={text} tone="warn" title={<Sentence text={text} />} />
       ))}
       {windows.length === 0 ? (
         <Empty title="It can't be restored to a point in time">
@@ -94,7 +94,7 @@ function Restore(one: Server) {
         <Notice tone={warnings.length > 0 ? 'warn' : 'busy'} title="The restore has started">
           <p>The server's page shows its progress. {kept && `The present database is kept as ${kept}.`}</p>
           {warnings.map((text) => (
-            <Paragraph key={text} text={text} />
+            <Paragraph key={text} text={text} isAdvice />
           ))}
         </Notice>
       )}

@@ -9,7 +9,7 @@ import { changeOf } from '#dashboard/ui/changes.tsx';
 import { nameRule, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, Output, printable, Sentence } from '#dashboard/ui/text.tsx';
+import { ctl, Output, Sentence } from '#dashboard/ui/text.tsx';
 import { ConnectionString, CreateDatabase } from './consumers.tsx';
 import { RestoreWindows } from './restore.tsx';
 import { consumersOf, type Server, ServerStatus, useServers } from './servers.tsx';
@@ -86,7 +86,7 @@ function Change({ change, problem, server, stack }: Server) {
   const label = problem === undefined ? 'Cancel the change' : 'Dismiss';
   return (
     <div role="status">
-      <Notice tone={tone} title={<Sentence text={printable(text)} />}>
+      <Notice tone={tone} title={<Sentence text={text} />}>
         {record?.output && <Output label="Output of the change" text={record.output.join('\n')} />}
         {record && record.outcome !== 'done' && !record.cancelled && (
           <div>

@@ -32,7 +32,8 @@ const certificateStates = {
 export function Domains({ service }: OfService) {
   const { name, routes = [] } = service;
   const record = useStackOf(service);
-  const { urls = [] } = useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data?.[0] ?? {};
+  const { data: states } = useOperation('listServices', { service: name }, { watch: recordsOf(name) });
+  const urls = states?.[0]?.urls ?? [];
   const certificates = useOperation(
     'listHostCertificates',
     {},
@@ -53,7 +54,7 @@ export function Domains({ service }: OfService) {
                   <Remove service={service} record={record} host={host} />
                 </div>
                 <Dns host={host} />
-                {certificates.data && (
+                {certificates.data && states && (
                   <Certificate all={certificates.data.filter((one) => one.host === host)} isSecure={own[0]?.startsWith('http:') !== true} />
                 )}
               </li>

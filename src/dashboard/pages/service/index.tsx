@@ -7,7 +7,7 @@ import { serviceOf, ServiceStatus, Urls, withProblems } from '#dashboard/pages/s
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
 import { Revisions } from './revisions.tsx';
-import { type OfService, recordsOf, rollsOut } from './service.ts';
+import { type OfService, recordsOf, rollsOut, useStackRecord } from './service.ts';
 import { Summary } from './summary.tsx';
 import { Why } from './why.tsx';
 
@@ -32,8 +32,10 @@ export function Service() {
   const { name = '', tab } = useParams();
   const records = useRecords('service', name);
   const service = records.data?.find((one) => one.name === name);
-  const { data: problems = [], error } = useOperation('listProblems', {});
+  const { data: problems, error } = useOperation('listProblems', {});
   const [state] = withProblems(useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data, problems);
+  // Where a setting or a domain comes from depends on the stack.
+  const stackRecord = useStackRecord(service?.stack);
   const offered = tabs.filter(({ isFor }) => !service || (isFor?.(service) ?? true));
   const Content = offered.find(({ path }) => path === `/${tab}`)?.content ?? Summary;
   const stack = service?.stack === undefined ? [] : [{ label: service.stack, href: `/stacks/${service.stack}` }];
@@ -53,14 +55,18 @@ export function Service() {
       actions={service && rollsOut(service) && <ServiceActions service={service} />}
     >
       {error && <Failure error={error} />}
-      <Why name={name} service={service} problem={problems.find((one) => serviceOf(one) === name)} />
+      {problems && <Why name={name} service={service} problem={problems.find((one) => serviceOf(one) === name)} />}
       <Loaded query={records}>
         {() =>
           service ? (
             <>
               <Tabs tabs={offered.map(({ label, path }) => ({ label, href: `/services/${name}${path}` }))} />
               <Suspense fallback={<Loading />}>
-                <Content service={service} />
+                {service.stack === undefined ? (
+                  <Content service={service} />
+                ) : (
+                  <Loaded query={stackRecord}>{() => <Content service={service} />}</Loaded>
+                )}
               </Suspense>
             </>
           ) : (

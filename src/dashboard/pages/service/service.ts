@@ -9,14 +9,13 @@ export function rollsOut({ kind, run }: OfService['service']): boolean {
   return kind !== 'Job' && run !== undefined;
 }
 
+export function useStackRecord(stack: string | undefined) {
+  return useOperation('listRecords', { kind: 'stack', ids: [stack ?? ''] }, { watch: [`stack/${stack}`], enabled: stack !== undefined });
+}
+
 /** Returns the record of a service's stack, if it has one. */
 export function useStackOf({ stack }: OfService['service']): RecordOf<'stack'> | undefined {
-  const { data } = useOperation(
-    'listRecords',
-    { kind: 'stack', ids: [stack ?? ''] },
-    { watch: [`stack/${stack}`], enabled: stack !== undefined },
-  );
-  return data?.find(({ valid }) => valid)?.record as RecordOf<'stack'> | undefined;
+  return useStackRecord(stack).data?.find(({ valid }) => valid)?.record as RecordOf<'stack'> | undefined;
 }
 
 /** What the state of a service depends on. */

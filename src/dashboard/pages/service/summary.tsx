@@ -19,16 +19,17 @@ type NameOf = (revision: string | undefined) => string | undefined;
 const rolloutTones = { progressing: 'busy', paused: 'warn', complete: 'good', failed: 'bad', rolled_back: 'bad' } as const;
 
 function Role({ health_note: note, node_id: node, state, subset }: Instance) {
-  return !useIsSilent(node) && state === 'ready' ? [subset ?? [], note ?? []].flat().join(', ') : '';
+  return useIsSilent(node) === false && state === 'ready' ? [subset ?? [], note ?? []].flat().join(', ') : '';
 }
 
 export function Summary({ service }: OfService) {
   const instances = useRecords('instance', service.name);
   const revisions = useRecords('revision', service.name).data;
-  const nameOf: NameOf = (revision) => String(revisions?.find((one) => one.revision === revision)?.number ?? revision?.slice(0, 8) ?? '');
+  const nameOf: NameOf = (revision) =>
+    revisions ? String(revisions.find((one) => one.revision === revision)?.number ?? revision?.slice(0, 8) ?? '') : '…';
   return (
     <>
-      {rollsOut(service) && <Rollout service={service} instances={instances.data ?? []} nameOf={nameOf} />}
+      {rollsOut(service) && instances.data && <Rollout service={service} instances={instances.data} nameOf={nameOf} />}
       <Recent title="Recent crashes" subject={`service/${service.name}`} only="crash" />
       <Section title="Instances">
         <LoadedTable

@@ -46,8 +46,10 @@ export function Why(props: { name: string; service: OfService['service'] | undef
   const isKeptByStack = useKeptChange(name, service?.stack) && previous !== undefined;
   const [first] = why?.blocked ?? [];
   if (!why || !first) return problem && live.error ? <Problems problems={[problem]} /> : null;
-  // The instances of a service often fail alike.
-  const causes = [...Map.groupBy(why.blocked, ({ reason }) => reason)].map(([reason, alike]) => <Cause key={reason} alike={alike} />);
+  // The instances of a service often fail alike. The cause of its worst problem comes first.
+  const causes = [...Map.groupBy(why.blocked, ({ reason }) => reason)]
+    .sort(([a], [b]) => Number(b === problem?.reason) - Number(a === problem?.reason))
+    .map(([reason, alike]) => <Cause key={reason} alike={alike} />);
   if (!problem)
     return (
       <details>
@@ -106,7 +108,7 @@ function Cause({ alike: [first, ...others] }: { alike: readonly Obstacle[] }) {
       <h2>
         <Sentence text={first.message} />
       </h2>
-      <Paragraph text={first.advice} />
+      <Paragraph text={first.advice} isAdvice isReported={first.is_reported} />
       {others.length > 0 && (
         <details>
           <summary>{others.length} more of this kind</summary>

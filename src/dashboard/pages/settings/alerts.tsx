@@ -47,7 +47,7 @@ function Name({ failure, name }: Channel) {
   return (
     <>
       <strong>{name}</strong> {failure && <Status tone="bad">Failing</Status>}
-      {failure && <Paragraph className="muted" text={printable(failure.problem)} />}
+      {failure && <Paragraph className="muted" text={failure.problem} />}
     </>
   );
 }

@@ -69,7 +69,7 @@ function Tested({ message, warnings }: ResultOf<'testBackupTarget'>) {
   return (
     <Notice tone={warnings.length > 0 ? 'warn' : 'good'} title={`The test has passed${warnings.length > 0 ? ', with warnings' : ''}`}>
       {[message, ...warnings].map((text) => (
-        <Paragraph key={text} text={printable(text)} />
+        <Paragraph key={text} text={text} />
       ))}
     </Notice>
   );

@@ -6,7 +6,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { nameRule, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { ctl, flags, Paragraph, printable, Time } from '#dashboard/ui/text.tsx';
+import { ctl, flags, Paragraph, Time } from '#dashboard/ui/text.tsx';
 
 type Login = ResultOf<'listLogins'>[number];
 
@@ -86,7 +86,7 @@ function AddLogin({ logins }: { logins: readonly Login[] }) {
           accepted
         ) : (
           <Notice tone="warn" title="The login is saved, but could not be checked">
-            <Paragraph text={printable(unchecked)} />
+            <Paragraph text={unchecked} />
           </Notice>
         )
       }

@@ -13,6 +13,7 @@ import { Empty, Loaded, Notice } from '#dashboard/ui/layout.tsx';
 import { findingsOf, Review, useDryRun } from '#dashboard/ui/review.tsx';
 import { ctl } from '#dashboard/ui/text.tsx';
 import { Compared } from './compared.tsx';
+import { Export } from './export.tsx';
 import { PausesCommits } from './pauses-commits.tsx';
 import type { OfStack } from './stack.ts';
 
@@ -94,6 +95,7 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
                 ))}
               </select>
               <span className="grow" />
+              <Export stack={stack} />
               <button type="button" className="quiet" disabled={!draft} onClick={() => keep()}>
                 Discard
               </button>

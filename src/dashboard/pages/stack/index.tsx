@@ -29,7 +29,7 @@ export function Stack() {
   const records = useRecords('stack', stack);
   const record = records.data?.find((one) => one.stack === stack);
   const { data: listed, error } = useOperation('listProblems', {});
-  const problems = listed?.filter((one) => one.stack === stack) ?? [];
+  const problems = listed?.filter((one) => one.stack === stack);
   const all = withProblems(services.data, problems);
   const [worst] = byUrgency(all);
   const Content = tabs.find(({ path }) => path === `/${tab}`)?.content ?? Summary;
@@ -61,7 +61,7 @@ export function Stack() {
       actions={(worst || record) && <StackActions stack={stack} services={all} />}
     >
       {error && <Failure error={error} />}
-      {problems.length > 0 && <Problems problems={problems} />}
+      {problems && problems.length > 0 && <Problems problems={problems} />}
       <Loaded query={services}>{() => <Loaded query={records}>{() => content}</Loaded>}</Loaded>
     </Page>
   );

@@ -7,7 +7,7 @@ import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Field, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { ctl, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+import { ctl, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
 type Backups = ResultOf<'listBackups'>[number];
 
@@ -57,7 +57,7 @@ function State({ backup_at: last, problems: [problem], readable_backup_at: reada
   if (problem !== undefined)
     return (
       <>
-        <Status tone="bad">Problem</Status> <Sentence text={printable(problem)} />
+        <Status tone="bad">Problem</Status> <Sentence text={problem} />
       </>
     );
   if (last === undefined) return <Status tone="idle">None yet</Status>;

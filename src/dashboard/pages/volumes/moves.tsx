@@ -6,7 +6,7 @@ import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Field, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { ctl, printable, Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
+import { ctl, Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 import { Meter } from '#dashboard/ui/usage.tsx';
 
 type Move = ResultOf<'listMoves'>[number];
@@ -40,7 +40,7 @@ export function Moves({ service: only }: { service?: string }) {
 function Details({ bytes, copied_bytes: copied, message, service }: Move) {
   return (
     <>
-      <Sentence text={printable(message)} />
+      <Sentence text={message} />
       {bytes && copied !== undefined ? <Meter label={`Copied of ${service}`} share={Math.min(1, copied / bytes)} /> : null}
     </>
   );

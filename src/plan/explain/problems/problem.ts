@@ -2,7 +2,7 @@
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { ClusterMeta, ReasonDetails } from '#model/core/generated.ts';
 import { type About, severities, type Severity } from '#model/core/reason-row.ts';
-import { adviceOn, severityOf } from '#model/explain/advice.ts';
+import { adviceOn, reportedMark, severityOf } from '#model/explain/advice.ts';
 import type { StoreAccessFacts } from '#plan/explain/doctor/facts.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 
@@ -21,6 +21,8 @@ export interface ClusterProblem {
   message: string;
   /** What the operator can do. */
   advice: string;
+  /** The advice may have a command that a node has written. */
+  is_reported?: true;
 }
 
 /** The cluster at one revision of its store. */
@@ -51,6 +53,7 @@ export function clusterProblemOf(subject: string, explained: ExplainedReason, ab
     ...(details && { details }),
     message,
     advice: adviceOn(reason, about, details),
+    ...reportedMark(details),
   };
 }
 

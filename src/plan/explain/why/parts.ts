@@ -39,6 +39,8 @@ export interface Obstacle {
   retry_at?: string;
   /** What the operator can do. */
   advice: string;
+  /** The advice may have a command that a node has written. */
+  is_reported?: true;
 }
 
 /** Something that the cluster will do by itself. */

@@ -19,7 +19,7 @@ import { secretsOf } from '#plan/secrets/consumers.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import { explain as explainCode, explainReason } from '#model/explain/reasons.ts';
-import { adviceOn } from '#model/explain/advice.ts';
+import { adviceOn, reportedMark } from '#model/explain/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { explainFloating } from './floating-address.ts';
 import { explainInstance } from './instance.ts';
@@ -103,6 +103,7 @@ function begin(input: WhyInput): Why {
         ...(since !== undefined && { since }),
         ...(retryAt !== undefined && { retry_at: retryAt }),
         advice: advice ?? adviceOn(reason, { signers, ...about }, details),
+        ...reportedMark(details),
       });
     },
     follow: (action, when) => {

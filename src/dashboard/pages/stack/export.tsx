@@ -1,0 +1,63 @@
+// Saves the latest deployment of a stack as a project of Docker Compose, in a zip file.
+import { type ZipOptions, zipSync } from 'fflate';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { Notice } from '#dashboard/ui/layout.tsx';
+import { ctl, Paragraph } from '#dashboard/ui/text.tsx';
+import { saveFile } from '#dashboard/ui/values.ts';
+
+type Project = ResultOf<'exportStack'>;
+
+/** Git executes the settings of a repository, and on Windows a backslash can lead out of the directory. */
+const isUnsafe = ({ path }: { path: string }): boolean => /(^|\/)(\.git|HEAD)(\/|$)|\\/i.test(path);
+
+const entriesOf = ({ archives, files }: Project) => [
+  ...archives.map((one) => ({ ...one, path: `${one.path}.tar`, mode: '0600' })),
+  ...files,
+];
+
+function save(stack: string, project: Project): void {
+  const entries = entriesOf(project)
+    .filter((one) => !isUnsafe(one))
+    .map(({ base64, mode, path }): [string, [Uint8Array, ZipOptions]] => [
+      `${stack}/${path}`,
+      // The system 3 is Unix, whose mode of a file is in the upper half.
+      [Uint8Array.from(atob(base64), (one) => one.charCodeAt(0)), { os: 3, attrs: (0o100000 | (parseInt(mode, 8) & 0o777)) * 2 ** 16 }],
+    ]);
+  saveFile(`${stack}.zip`, new Blob([zipSync(Object.fromEntries(entries))]));
+}
+
+function warningsOf(project: Project): string[] {
+  return [
+    ...project.warnings,
+    ...project.archives.map(({ path }) => `${path} is in the archive ${path}.tar: unpack it there`),
+    ...entriesOf(project)
+      .filter(isUnsafe)
+      .map(({ path }) => `The export lacks ${path}, which is not safe to unpack`),
+  ];
+}
+
+export function Export({ stack }: { stack: string }) {
+  return (
+    <Action
+      label="Export"
+      look="quiet"
+      title={`Export the files of ${stack}`}
+      operation="exportStack"
+      input={{ stack }}
+      stack={stack}
+      command={ctl('stack', 'export', stack)}
+      onDone={(project) => save(stack, project)}
+      showResult={(project) => (
+        <Notice tone={warningsOf(project).length > 0 ? 'warn' : 'good'} title={`${stack}.zip has deployment ${project.number}`}>
+          <p>Any deployer of the stack may have written these files: read them before you run or deploy them.</p>
+          {warningsOf(project).map((text) => (
+            <Paragraph key={text} text={text} isAdvice isReported />
+          ))}
+        </Notice>
+      )}
+    >
+      <p>You get a zip file for Docker Compose, with the passwords and without the data of volumes. The audit log records it.</p>
+    </Action>
+  );
+}

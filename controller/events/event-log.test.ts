@@ -143,7 +143,7 @@ test('notable events name the authors of deployments and of changes, and show a 
     { action: 'secret_read', subject: 'secret/shop/key' },
     { action: 'user_invited', subject: 'user/bob' },
   ]);
-  await run(() => until('the audit to be copied', async () => (await list()).some(({ kind }) => kind === 'user')));
+  await run(() => until('the audit log to be copied', async () => (await list()).some(({ kind }) => kind === 'user')));
   const notable = async (subject?: string) =>
     (await list({ notable: true, subject })).map(({ id, mark, message }) => `${mark} ${id}: ${message}`);
   assert.deepEqual(await notable(), [

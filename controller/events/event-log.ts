@@ -26,11 +26,11 @@ interface EventLogOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'lo
   mostBytes?: number;
 }
 
-/** The columns are the fields of `EventEntry`, with its `value` as `json`. */
+/** The columns are the fields of `EventEntry`, with its `value` as `json`. `by_time` has all that a grouped list adds up. */
 const schema = `
   CREATE TABLE IF NOT EXISTS entries (
     is_problem, key, writer, owner, stack, service, kind, id, rank, topic, first_ms, last_ms, total, began, stamp, bytes, json);
-  CREATE INDEX IF NOT EXISTS by_time ON entries (is_problem, last_ms, first_ms, rank, stack, service, kind, id, topic);
+  CREATE INDEX IF NOT EXISTS by_time ON entries (is_problem, last_ms, first_ms, rank, stack, service, kind, id, topic, json ->> 'count');
   CREATE INDEX IF NOT EXISTS by_key ON entries (key);
   CREATE INDEX IF NOT EXISTS by_service ON entries (service);
   CREATE INDEX IF NOT EXISTS by_share ON entries (writer, owner, rank, last_ms, bytes);
@@ -83,14 +83,15 @@ export class EventLog {
         (:stacks IS NULL OR stack IN (SELECT value FROM json_each(:stacks))) AND
         (:id IS NULL OR id = :id AND (kind = :kind OR :kind IS NULL AND kind IN ('instance', 'node'))
           OR service = :id AND coalesce(:kind, 'service') = 'service' OR stack = :id AND :kind = 'stack'))`;
-    const each = `SELECT rowid AS found, first_ms AS start, last_ms AS ended, NULL AS repeats ${matches}`;
+    const newest = 'ORDER BY ended DESC, start DESC, found DESC LIMIT :limit';
+    const each = `SELECT rowid AS found, first_ms AS start, last_ms AS ended, NULL AS repeats ${matches} ${newest}`;
     // Unlike sum(), total() does not fail for the counts of a hostile node.
-    const groups = `SELECT * FROM (SELECT rowid AS found, min(first_ms) OVER topics AS start, last_ms AS ended,
-        total(json ->> 'count') OVER topics AS repeats, row_number() OVER (topics ORDER BY last_ms DESC, rowid DESC) AS place
-      ${matches} WINDOW topics AS (PARTITION BY topic)) WHERE place = 1`;
+    const totals = `SELECT topic AS found, min(first_ms) AS start, max(last_ms) AS ended, total(json ->> 'count') AS repeats
+      ${matches} GROUP BY topic ${newest}`;
+    const latest = `SELECT max(rowid) ${matches} AND topic = totals.found AND last_ms = totals.ended`;
+    const groups = `SELECT (${latest}) AS found, start, ended, repeats FROM (${totals}) AS totals`;
     const sql = `SELECT start AS first_ms, last_ms, coalesce(repeats, json ->> 'count') AS count, json
-      FROM (${grouped ? groups : each} ORDER BY ended DESC, start DESC, found DESC LIMIT :limit)
-      JOIN entries ON entries.rowid = found ORDER BY ended, start, found`;
+      FROM (${grouped ? groups : each}) JOIN entries ON entries.rowid = found ORDER BY ended, start, found`;
     const rank = notable ? (subject ? 1 : 2) : 0;
     const about = { kind: subject?.kind ?? null, id: subject?.id ?? null, stacks: stacks ? JSON.stringify(stacks) : null };
     return this.#file.read((db) => db.prepare(sql).all({ isProblem, sinceMs, untilMs, rank, limit, ...about }) as Found[]);

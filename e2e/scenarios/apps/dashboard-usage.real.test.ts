@@ -30,6 +30,8 @@ async function recordNight(): Promise<void> {
     const times = { count: 1, first_at: timestamp(atMs), last_at: timestamp(atMs) };
     const crash = { kind: 'instance', id: 'shop-web-0-1a2b3c', service: 'shop-web', stack: 'shop', mark: 'crash' } as const;
     if (errors > 0) await api.eventLog.add([{ key: String(ago), event: { ...crash, ...explain('exited', { exit_code: 137 }), ...times } }]);
+    const reboot = { ...crash, ...explain('node_rebooted', { node: 'n' }), ...times, mark: 'reboot', is_detail: true } as const;
+    if (errors > 0) await api.eventLog.add([{ key: `reboot-${ago}`, event: reboot }]);
     await history.add(atMs, [
       { stack: '', service: '', route: '', sums: { ...usage, minutes: 1 } },
       { ...web, sums: { ...usage, running_minutes: 1, restarts: errors && 1 } },
@@ -66,6 +68,11 @@ test('a stack leads to the charts of its service and of a route, and the time ra
     .locator('.u-over')
     .boundingBox();
   assert.ok(mark && data && mark.y + mark.height <= data.y, 'a mark is above the data');
+  assert.ok(
+    await chart(/^Memory/)
+      .getByTitle('its machine n has rebooted')
+      .count(),
+  );
   await checkAccessible(page);
   await page.getByRole('link', { name: 'shop.example/' }).click();
   await page.getByRole('heading', { name: 'History of shop.example/' }).waitFor();

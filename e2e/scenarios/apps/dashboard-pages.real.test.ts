@@ -1,9 +1,11 @@
 // The dashboard at its host name, through real Caddy with a certificate of pebble: its pages for deployments, nodes, data and people.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer } from 'node:https';
+import type { IncomingMessage } from 'node:http';
+import { createServer, request } from 'node:https';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
+import { operationPath } from '#api/people-protocol.ts';
 import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
@@ -83,6 +85,17 @@ test("the link has the host name once the controller's machine has its certifica
   assert.equal((await page.reload())?.headers()['strict-transport-security'], 'max-age=31536000');
   // A machine that joined here would seem to have the controller's address.
   assert.equal(await statusOf('POST', '/v1/join'), 404);
+});
+
+test('the audit log has the address of a client behind Caddy, not the one that it states', async () => {
+  const headers = { host, authorization: 'Bearer wrong', 'x-forwarded-for': '192.0.2.1' };
+  const target = { host: address, servername: host, ca: acme.root, localAddress: '127.0.0.9', path: operationPath('whoAmI') };
+  const [response] = await once(request({ ...target, method: 'POST', headers, agent: false }).end(), 'response');
+  assert.equal((response as IncomingMessage).resume().statusCode, 401);
+  await eventually(cluster, 'the audit record', async () => {
+    const { stdout } = await cluster.ctl(['audit', 'list', '--action', 'login_refused']);
+    return stdout.includes('127.0.0.9') || undefined;
+  });
 });
 
 test('a pasted compose file shows its findings and its host access, and deploys with its further files', async () => {

@@ -147,7 +147,7 @@ test('notable events name the authors of deployments and of changes, and show a 
   const notable = async (subject?: string) =>
     (await list({ notable: true, subject })).map(({ id, mark, message }) => `${mark} ${id}: ${message}`);
   assert.deepEqual(await notable(), [
-    'deployment shop: deployment 4 by anna@ops-1 (from commit aaaaaaa) was applied',
+    'deployment shop: deployment 4 by anna@ops-1 (commit aaaaaaaaaaaa) was applied',
     'change blog-web: updated by anna@ops-1: number of instances',
     'change bob: invited by anna@ops-1',
   ]);

@@ -238,11 +238,11 @@ test('a wrong value takes the app down; its page says why, and a rollback repair
     .first()
     .waitFor();
 
-  await why.getByRole('link', { name: 'Roll back the stack' }).click();
+  await act(admin, 'Roll back');
+  await visit(admin, '/stacks/notes/deployments');
   const deployment = (number: number) => admin.getByRole('listitem', { name: `Deployment ${number}` });
   assert.match(await deployment(5).innerText(), /by admin\b.*notes-web:THEME/s);
-  await act(admin, 'Roll back to this');
-  await deployment(6).getByText('Rollback to deployment 4').waitFor();
+  await deployment(6).getByText('Rollback of notes-web, which restored notes-web:THEME').waitFor();
   await serves('/', 'dark');
   assert.equal(await get('/cgi-bin/notes'), 'notes:\nmilk\n');
   crash = { instance, fromMs, untilMs: Date.now() };
@@ -260,7 +260,7 @@ test('a viewer sees the app, is offered no change, and is refused by the API', a
   await checkAccessible(viewer);
   await checkNotOffered(viewer, '/services/notes-web', 'DATABASE_URL', 'changeService');
   await checkNotOffered(viewer, '/services/notes-web/settings', 'THEME', 'changeService');
-  await checkNotOffered(viewer, '/stacks/notes/deployments', 'Rollback to deployment', 'rollbackStack');
+  await checkNotOffered(viewer, '/stacks/notes/deployments', 'Rollback of notes-web', 'rollbackStack');
   await checkNotOffered(viewer, '/users', 'needs the role operator', 'inviteUser');
   await visit(viewer, '/stacks/notes/edit');
   await viewer.getByText('needs the role deployer').waitFor();

@@ -1,6 +1,7 @@
-// Compares the files and variables of two deployments.
+// Compares the files, variables, domains and databases of two deployments.
 // Guarantees: shows the text only of compose files, and of files that records have as plain text. Of others, it names what has changed.
 import { createTwoFilesPatch, FILE_HEADERS_ONLY } from 'diff';
+import type { Stack } from '#model/core/generated.ts';
 import { relativePath } from '#model/core/path.ts';
 import { convertPacked } from './bundle.ts';
 import type { DeployedBundle } from './export.ts';
@@ -16,7 +17,7 @@ export interface FileChange {
 }
 
 /** `directories`: the hashes of mounted directories by path, if they are known. */
-type Side = DeployedBundle & { directories?: Record<string, string> };
+type Side = DeployedBundle & { directories?: Record<string, string>; overrides?: Stack['overrides'] };
 
 interface Item {
   value: string;
@@ -43,7 +44,7 @@ export function compareBundles(stack: string, before: Side | undefined, after: S
 const ignore = (): void => undefined;
 
 /** Returns the parts of a side by name. `isDeployed`: also those that only a deployment knows. */
-function itemsOf(stack: string, { bundle, directories = {}, variables }: Side, isDeployed: boolean): Map<string, Item> {
+function itemsOf(stack: string, { bundle, directories = {}, overrides = {}, variables }: Side, isDeployed: boolean): Map<string, Item> {
   const built = Object.entries(bundle.built ?? {});
   const input = { stack, built: new Set(built.map(([name]) => name)), clusterVariables: variables };
   const { project, secrets, services, sources, usedVariables } = convertPacked(bundle, input);
@@ -63,6 +64,10 @@ function itemsOf(stack: string, { bundle, directories = {}, variables }: Side, i
   }
   for (const [name, value] of Object.entries(bundle.variables)) items.set(`variable ${name} of the shell`, { value });
   for (const name of usedVariables) items.set(`variable ${name} of the cluster`, { value: variables[name] ?? '' });
+  for (const [service, { databases = [], routes = [] }] of Object.entries(overrides)) {
+    for (const { host, port } of routes) items.set(`domain ${host} of ${service}`, { value: String(port) });
+    for (const { env, name, server } of databases) items.set(`database on ${server} in ${env} of ${service}`, { value: name ?? '' });
+  }
   for (const name of bundle.profiles) items.set(`profile ${name}`, { value: '' });
   for (const [path, value] of isDeployed ? Object.entries(directories) : []) items.set(`mount ${nameOf(path)}`, { value });
   for (const [name, value] of isDeployed ? built : []) items.set(`built image ${name}`, { value });

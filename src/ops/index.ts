@@ -68,8 +68,8 @@ export {
   resumeRollout,
   rolloutHistory,
   rolloutStatus,
-  undoRollout,
 } from '#ops/apps/rollouts.ts';
+export { diffUndo, undoRollout } from '#ops/stacks/undo.ts';
 export { changeService } from '#ops/stacks/change-service.ts';
 export { scaleServices } from '#ops/apps/scale.ts';
 export { waitGone, waitServices } from '#ops/apps/wait/services.ts';
@@ -85,7 +85,16 @@ export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack, pullStack, waitDeployed } from './stacks/deploy.ts';
 export { commitNotes } from './stacks/commit.ts';
-export { approveCommit, connectStack, disconnectStack, pauseStack, resumeStack, stackWebhook, waitCommit } from './stacks/following.ts';
+export {
+  approveCommit,
+  connectStack,
+  diffRepository,
+  disconnectStack,
+  pauseStack,
+  resumeStack,
+  stackWebhook,
+  waitCommit,
+} from './stacks/following.ts';
 export { handBackStack, waitTakeover } from './stacks/hand-back.ts';
 export { compareDeployments, exportStack, stackHistory } from './stacks/history.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';

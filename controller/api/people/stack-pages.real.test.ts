@@ -11,6 +11,8 @@ import type { Page } from 'playwright-core';
 import { ClusterAgents } from '#api/cluster-agents.ts';
 import { checkAccessible } from '#e2e/harness/browser.ts';
 import { startDashboard } from '#e2e/harness/dashboard.ts';
+import { fillIn, submit } from '#e2e/harness/forms.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { builderRole } from '#model/stacks/git.ts';
@@ -18,6 +20,7 @@ import { MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { opContext } from '#ops/testing/context.ts';
 import { MemoryGit } from '#ops/testing/git.ts';
 import { catalogFiles } from '#ops/testing/templates.ts';
+import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 
 const { api, logIn } = await startDashboard();
 let page: Page;
@@ -75,7 +78,7 @@ test('a service gets a domain after the check of its DNS, and its URL is on the 
   await field('Host name').fill('typo.example.org');
   await dialog().getByText('Add a DNS record that points to 10.0.0.1').waitFor();
   await field('Host name').fill('https://shop.example.org/');
-  await dialog().getByText('DNS points here').waitFor();
+  await dialog().getByText('Private address', { exact: true }).waitFor();
   await dialog().getByText('"host":"shop.example.org"').waitFor();
   await checkAccessible(page);
   assert.equal((await stored<Service>('service', 'shop-web')).routes, undefined);
@@ -94,8 +97,12 @@ test('a changed variable is undone by a rollback', async () => {
   };
   await visit('/services/shop-web/settings');
   await button('Change').click();
+  await field('Value').focus();
+  await field('Set it to an empty text').waitFor();
+  assert.ok(await dialog().getByRole('button', { name: 'Change' }).isDisabled());
   await field('Value').fill('broken');
-  await dialog().getByText('service/shop-web').waitFor();
+  await dialog().locator('div:has(> dt:text-is("environment variable MODE")) del:text-is("demo") + ins:text-is("broken")').waitFor();
+  assert.doesNotMatch(await dialog().innerText(), /[0-9a-f]{16}/);
   await checkAccessible(page);
   await confirm('Change');
   await page.getByText('Set here').waitFor();
@@ -112,6 +119,8 @@ test('a changed variable is undone by a rollback', async () => {
   await page.getByText('Rollback to deployment 2').waitFor();
   await page.getByRole('listitem', { name: 'Deployment 1' }).getByRole('button', { name: 'Changes' }).click();
   await page.getByText('+services:').waitFor();
+  await page.locator('[aria-label="Deployment 2"]').getByRole('button', { name: 'Changes' }).click();
+  await page.getByText('domain shop.example.org of shop-web added').waitFor();
   await checkAccessible(page);
   await visit('/services/shop-web/settings');
   await hasValue('demo');
@@ -217,6 +226,8 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await page.getByRole('group', { name: 'Deploy key' }).getByText('ssh-ed25519').waitFor();
   await checkAccessible(page);
   const commit = git.push(url, { 'compose.yaml': compose(1, '    cap_add: [NET_ADMIN]') });
+  await button('I have added it: show the services').click();
+  await dialog().getByText('service/blog-web').waitFor();
   await dialog().getByRole('button', { name: 'Deploy', exact: true }).click();
   await page.getByRole('link', { name: 'Follow the deployment' }).click();
   const { source, variables } = await stored<Stack>('stack', 'blog');
@@ -240,4 +251,28 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await button('Resume').waitFor();
   await page.getByRole('link', { name: 'Deployments', exact: true }).click();
   await page.getByRole('listitem', { name: 'Deployment 1' }).getByText('by Anna').waitFor();
+});
+
+test("a stack's deployer rolls back in Revisions, which removes the variable from the stack, and finds the stack in each form", async () => {
+  const headers = await api.token([{ role: 'deployer' }]);
+  for (const [at, variables] of [{ MODE: 'good' }, { MODE: 'bad', EXTRA: '1' }].entries()) {
+    assert.equal((await api.call('changeService', { service: 'notes-web', variables }, { headers })).status, 200);
+    const service = (await stored<Service>('service', 'notes-web')) as Service;
+    const [revision = '', spec] = [revisionOf(service), revisionSpecOf(service)];
+    const record = { service: 'notes-web', revision, number: at + 1, created_at: '2026-12-01T00:00:00Z', spec };
+    await api.put(keyOf('demo', 'revision', 'notes-web', revision), record);
+  }
+  const own = await logIn({ role: 'deployer', stack: 'notes' });
+  await visit('/services/notes-web/revisions', own);
+  await own.getByText('changed; the value is hidden').waitFor();
+  await own.getByRole('button', { name: 'Show the values' }).click();
+  await own.locator('del:text-is("good") + ins:text-is("bad")').waitFor();
+  await fillIn(own, 'Roll back', {});
+  await own.getByRole('dialog').locator('del:text-is("bad") + ins:text-is("good")').waitFor();
+  await submit(own, 'Roll back');
+  assert.ok(!(await stored<Stack>('stack', 'notes')).variables?.names.includes('notes-web:EXTRA'));
+  for (const form of ['repository', 'catalog&app=ada-apps/watcher']) {
+    await visit(`/deploy?from=${form}`, own);
+    assert.equal(await own.getByLabel('Stack', { exact: true }).inputValue(), 'notes');
+  }
 });

@@ -205,7 +205,6 @@ test('a rollback to a revision with host access asks for the grant', async () =>
   // The grant stays if an instance of that revision had started.
   await cluster.ctl(['grant', 'revoke', 'stats-reports', '--yes']);
   await select(granted.getByRole('button', { name: 'Roll back' }));
-  await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click();
   await page.getByLabel('Grant this host access').check();
   await checkAccessible(page);
   assert.equal((await stored('stats-reports')).run?.pid, undefined);

@@ -1,14 +1,16 @@
 // rollout status|history|pause|resume|promote|undo|restart SERVICE: controls the rollouts of a service.
-import type { Command } from '@commander-js/extra-typings';
+import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
+import type { ServiceRevision } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
+import { isOfDeployment } from '#model/secrets/secrets.ts';
 import type { Changed } from '#ops/store/change.ts';
-import type { Undone } from '#ops/apps/rollouts.ts';
+import type { RolloutUndoInput, RolloutUndone } from '#ops/stacks/undo.ts';
 import { type Target, targetOf } from '#plan/apps/rollouts/progress.ts';
 import { idArgument, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, withConsent } from '#cli/output/host-access.ts';
-import { describeDifference } from '#ops/store/differences.ts';
+import { differenceLines } from '#ops/store/differences.ts';
 import { readCanaryCalls } from '#cli/output/canary.ts';
 import { ageOf, programOf, stateCell } from '#cli/output/columns.ts';
 import { printResult, printsData, printTable, printText } from '#cli/output/result.ts';
@@ -37,11 +39,16 @@ export function addRolloutCommands(program: Command): void {
     .runOnService(async (context, service, { wait }) =>
       finish(context, await context.ops.promoteRollout({ service }), { done: 'promoted', already: 'is promoted already' }, wait),
     );
-  command('undo', 'return to the previous revision')
+  command('undo', 'roll back to the previous revision; in a stack, also restore the variables and files that have changed it')
     .option('--to-revision <revision>', 'return to this revision instead: a number or id from rollout history')
+    .addOption(
+      new Option('--scope <scope>', 'stack: also roll back other services with the same change; service: leave the stack as it is').choices(
+        ['service', 'stack'] as const,
+      ),
+    )
     .addOption(allowFlag())
     .addOption(waitFlag())
-    .runOnService((context, service, { toRevision, wait, ...flags }) => undo(context, service, flags, toRevision, wait));
+    .runOnService((context, service, { scope, toRevision, wait, ...flags }) => undo(context, { service, scope, toRevision }, flags, wait));
   command('restart', 'replace all instances without changing the service')
     .addOption(waitFlag())
     .runOnService(async (context, service, { wait }) =>
@@ -69,25 +76,34 @@ function finish(context: Context, result: Changed, texts: { done: string; alread
   return finishChanges(context, result, ({ changed }) => (changed ? texts.done : texts.already), waitMs);
 }
 
-async function undo(context: Context, service: string, flags: GrantFlags, toRevision?: string, waitMs?: number): Promise<number> {
-  const result = await withConsent(context, { ...flags, isStored: true }, (consent) =>
-    context.ops.undoRollout({ service, toRevision, ...consent }),
-  );
-  return finishChanges(context, result, describeUndone, waitMs);
+async function undo(context: Context, input: RolloutUndoInput, flags: GrantFlags, waitMs?: number): Promise<number> {
+  const result = await withConsent(context, { ...flags, isStored: true }, (consent) => context.ops.undoRollout({ ...input, ...consent }));
+  const { deployed } = result;
+  if (!deployed || waitMs === undefined) return finishChanges(context, result, describeUndone, waitMs);
+  await finishChanges(context, result, describeUndone);
+  return showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs: waitMs }), waitMs);
 }
 
 /** Returns the text after the name of the service. */
-function describeUndone({ changed, differences, grant, id, resumed, secrets, target }: Undone): string {
+function describeUndone({ changed, differences, grant, id, notes, resumed, secrets, target }: RolloutUndone): string {
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
-  if (!changed) return `is at ${about} already`;
+  const remarks = notes.map((note) => `    ${visible(note)}`);
+  if (!changed) return [`is at ${about} already`, ...remarks].join('\n');
   const failed = target.failed ? '; its last rollout failed, and is tried again' : '';
   return [
     `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}`,
-    ...differences.map((one) => `    ${visible(describeDifference(one))}`),
-    ...secrets.map((one) => `    uses version ${one.version} of the secret ${one.name}${one.is_current ? '' : ', not the current one'}`),
+    ...differenceLines(differences).map((line) => `    ${visible(line)}`),
+    // The differences name the environment variables of a stack's service.
+    ...secrets
+      .filter(({ name }) => !isOfDeployment(name))
+      .map((one) => `    uses version ${one.version} of the secret ${one.name}${one.is_current ? '' : ', not the current one'}`),
+    ...remarks,
     ...(grant ? [`grant/${id} ${grant}`] : []),
   ].join('\n');
 }
+
+const currentNote = ({ requested_again_at: at }: ServiceRevision, nowMs: number): string =>
+  at === undefined ? 'current' : `current, rolled back to ${ageOf(at, nowMs)} ago`;
 
 async function history(context: Context, service: string): Promise<void> {
   const wide = context.output === 'wide';
@@ -99,7 +115,7 @@ async function history(context: Context, service: string): Promise<void> {
     String(record.spec.restart ?? ''),
     ageOf(record.created_at, context.clock.now()),
     ...(wide ? [record.image_digest ?? ''] : []),
-    record.failed ? { text: 'failed', tone: 'bad' } : record.current ? 'current' : '',
+    record.failed ? { text: 'failed', tone: 'bad' } : record.current ? currentNote(record, context.clock.now()) : '',
   ]);
 }
 

@@ -300,3 +300,14 @@ test("an update follows the operator's commit, keeps the password and the user's
   await edit(context, (text) => `${text}# mine\n`, { template_files: undefined });
   await assert.rejects(app(context, 'update', 'notes'), /came from other files/);
 });
+
+test('an app whose host name is in use is refused before any write', async () => {
+  const { context } = await cluster();
+  assert.equal(await app(context, 'install', 'notes', '--host', 'notes.example.org'), timedOut);
+  const before = await readRecords(context, 'service');
+  await assert.rejects(app(context, 'install', 'notes', '--as', 'second', '--host', 'notes.example.org'), {
+    code: 'invalid_argument',
+    message: /notes.example.org is in use by service\/notes-web; nothing was written/,
+  });
+  assert.deepEqual([await readRecords(context, 'service'), await readStackRecord(context, 'second')], [before, undefined]);
+});

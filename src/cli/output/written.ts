@@ -3,7 +3,7 @@ import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { PlannedChange, Verdict } from '#ops/write/change.ts';
 import type { Preview } from '#ops/write/preview.ts';
-import { describeDifference } from '#ops/store/differences.ts';
+import { differenceLines } from '#ops/store/differences.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, paint, type Tone, visible } from '#platform/terminal.ts';
@@ -85,7 +85,7 @@ function printChange(terminal: Terminal, change: PlannedChange): void {
   );
   // An unchanged record can differ in a field that has its default, and is not written.
   if (action === 'unchanged') return;
-  for (const difference of differences) terminal.out(`    ${visible(describeDifference(difference))}\n`);
+  for (const line of differenceLines(differences)) terminal.out(`    ${visible(line)}\n`);
 }
 
 /** Prints a preview. People see the `shown` changes field by field, then the controller's next actions. */

@@ -51,6 +51,7 @@ test('a domain outlasts deployments, does not pause a repository, and goes with 
   assert.deepEqual((await service()).routes, [{ host: 'www.example.org', port: 9090 }]);
   assert.deepEqual((await context.ops.listServices({ service: 'shop-web' }))[0]?.urls, ['https://www.example.org']);
   await expect(stack(['history']), 0, /new domain www.example.org +web\n/);
+  await expect(stack(['diff']), 0, /\ndomain shop.example.org of shop-web removed\n$/);
   await expect(stack(['delete', '--force']), 0);
   await deploy(files());
   assert.equal((await service()).routes, undefined);
@@ -187,11 +188,24 @@ test('domain check compares the DNS with the ingress nodes, and reports a privat
   await putAs(context, keyOf('demo', 'node', 'a'), { node_id: 'a', ip: '10.0.0.1', roles: ['ingress'] });
   const check = (found: string[] | undefined, host = 'a.example.org') =>
     run({ ...context, resolveHost: () => Promise.resolve(found) }, ['domain', 'check', host]);
-  await expect(check(['10.0.0.1']), 0, /resolves to 10.0.0.1/);
+  await expect(check(['10.0.0.1']), 1, /resolves to 10.0.0.1, a private address of an ingress node/);
   await expect(check(['10.0.0.1', '2a00::1']), 1, /resolves to 2a00::1, not to an ingress node/);
   await expect(check(['10.0.0.1', '10.9.9.9']), 1, /but also to another address/);
   await expect(check(undefined), 1, /could not look up/);
-  await expect(check(undefined, 'shop.local'), 0, /needs no DNS record/);
+  await expect(check(undefined, 'shop.local'), 1, /was not checked/);
   const missing = await expect(check([]), 1, /Add a DNS record that points to 10.0.0.1/);
   assert.equal(await expect(check(['10.0.0.2', '172.20.0.1', '100.100.1.1', '127.0.0.1', '169.254.169.254', 'fd00::1']), 1), missing);
+  await putAs(context, keyOf('demo', 'node', 'b'), { node_id: 'b', ip: '203.0.113.7', roles: ['ingress'] });
+  await expect(check(['203.0.113.7']), 0, /resolves to 203.0.113.7\n/);
+});
+
+test('a domain that another service has is refused before any write, in a stack and in a record', async (t) => {
+  const { context, deploy, record } = await stackProject(t);
+  await deploy(files());
+  const plain = { protocol: 'http', ports: { http: 80 }, run: { image: 'localhost/app' } };
+  await putAs(context, keyOf('demo', 'service', 'bank'), { ...plain, name: 'bank', routes: [{ host: 'bank.example.org' }] });
+  await putAs(context, keyOf('demo', 'service', 'api'), { ...plain, name: 'api' });
+  await expect(run(context, ['domain', 'add', 'shop-web', 'bank.example.org']), 2, /in use/);
+  await expect(run(context, ['domain', 'add', 'api', 'bank.example.org']), 2, /in use by service\/bank; nothing was written/);
+  assert.equal((await record())?.deployments?.length, 1);
 });

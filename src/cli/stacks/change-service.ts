@@ -49,10 +49,10 @@ export function addChangeCommands(program: Command, stdin: StackHost['stdin']): 
     .run((context, service, host, flags) => changeServiceFrom(context, { service, domains: removing([host.toLowerCase()]) }, flags));
   domain
     .command('check <host>')
-    .description('check whether the DNS leads a host name to the ingress nodes')
+    .description('check whether the DNS leads a host name to a public address of the ingress nodes')
     .run(async (context, host) => {
       const check = await context.ops.checkDomain({ host: host.toLowerCase() });
       printText(context, check, ({ message }) => `${message}\n`);
-      return check.state === 'cluster' || check.state === 'local' ? exitCodes.done : exitCodes.failed;
+      return check.state === 'cluster' ? exitCodes.done : exitCodes.failed;
     });
 }

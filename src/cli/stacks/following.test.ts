@@ -94,10 +94,20 @@ test('the token comes from stdin, or from a prompt after a refusal', async () =>
 
 test('an option that would be ignored is refused, and nothing is written', async () => {
   const { context, source } = await bed();
-  for (const flag of ['--dry-run', '--build', '--allow-host-access'])
+  for (const flag of ['--keep-images', '--build', '--allow-host-access'])
     assert.equal(await ctl(context, ...from, flag).catch((error: { exitCode: number }) => error.exitCode && 2), 2);
   await assert.rejects(ctl(context, 'stack', 'deploy', 'shop', '--ref', 'main'), /--ref needs --from/);
   await assert.rejects(ctl(context, ...from, '--new-key'), { code: 'invalid_argument' });
   await assert.rejects(ctl(context, ...from, '--ref', 'mian'), { code: 'not_found' });
   assert.equal(await source(), undefined);
+});
+
+test('stack deploy --from --dry-run shows the services of the latest commit, and neither builds nor writes', async () => {
+  const { context, git } = await bed();
+  git.push(url, { 'compose.yaml': 'services: { web: { build: . }, agent: { image: localhost/agent, pid: host } }', Dockerfile: 'FROM a' });
+  const before = await context.store.list('');
+  assert.equal(await ctl(context, ...from, '--dry-run'), 0);
+  assert.match(context.printed.out, /\+ service\/shop-web/);
+  assert.match(context.printed.err, /waits for an operator's approval: shop-agent/);
+  assert.deepEqual(await context.store.list(''), before);
 });

@@ -17,11 +17,12 @@ import { followCompose, printPublished, printStackEvent, printUrls } from '#cli/
 import { followWait } from '#cli/output/wait.ts';
 import { exitCodeOf } from '#cli/output/written.ts';
 import type { ComposeFlags } from './compose-bundle.ts';
+import { preview } from './deployment.ts';
 
 /** Longer than a build and a rollout. */
 const defaultWaitMs = 2 * 3_600_000;
 /** Only `stack approve` grants: a deployer may have chosen the stored ref, and the command names no commit. */
-const localOnly = ['build', 'dryRun', 'keepImages', 'takeOver', 'dataOn', 'ignoreDataOn', 'allowHostAccess', 'laterRevisions'];
+const localOnly = ['build', 'keepImages', 'takeOver', 'dataOn', 'ignoreDataOn', 'allowHostAccess', 'laterRevisions'];
 
 /** Adds the options of `stack deploy` for a repository. */
 export function gitOptions<Arguments extends unknown[], Options extends Record<string, unknown>>(command: Command<Arguments, Options>) {
@@ -47,6 +48,7 @@ interface GitFlags extends ComposeFlags {
   tokenFile?: string | undefined;
   hostKey?: string | undefined;
   newKey?: boolean | undefined;
+  dryRun?: boolean | undefined;
   prune: boolean;
   wait?: number | undefined;
 }
@@ -79,6 +81,7 @@ export async function deployFrom(
     routes: host === false ? [] : host?.map(parseHostFlag),
   };
   const input: ConnectInput = { stack, url, ref, path, ...lists, token, fingerprint, newKey, prune };
+  if (flags.dryRun) return preview(context, context.ops.diffRepository(input));
   const connect = (given: ConnectInput) => follow(context.ops.connectStack(given), (event) => printStackEvent(terminal, event));
   const request = await connect(input).catch(async (thrown: unknown) => {
     const [error, { scheme }] = [asPhotonError(thrown), parseGitUrl(url)];

@@ -35,14 +35,14 @@ test('the history has who, when and from where, keeps 20 deployments with their 
   await deploy({});
   assert.equal((await context.store.list('')).revision, revision);
   assert.doesNotMatch(JSON.stringify(await context.store.list('')), /hunter|services:/);
-  await expect(stack(['history']), 0, new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +written +\\S+:${root}/shop +web\n22 `));
+  await expect(stack(['history']), 0, new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +written +files of \\S+:${root}/shop +web\n22 `));
   assert.deepEqual([numbersOf(await record())?.length, numbersOf(await record())?.at(-1)], [20, 4]);
   assert.ok(((await readRecord(context, 'secret', ['shop', 'stack:deployments']))?.versions.length ?? 0) <= 21);
   rmSync(join(root, 'shop'), { recursive: true });
   await expect(stack(['rollback', '--to', '3']), 1, /has no deployment 3/);
   await expect(stack(['rollback', '--to', '4']), 0, /rolls back to deployment 4\n/);
   assert.equal((await service()).run?.image, 'localhost/web:4');
-  await expect(stack(['history']), 0, /\n24 .* rollback to 4 +web\n/);
+  await expect(stack(['history']), 0, /\n24 .* rollback to deployment 4 +web\n/);
 });
 
 test('a variable of the cluster is deployed at once, survives the next deployment, which says so, and goes with unset-env', async (t) => {

@@ -1,7 +1,6 @@
 // stack history|diff|export: shows the kept deployments of a stack.
 import type { Command } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Deployment } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
 import { shellWord } from '#model/core/shell-word.ts';
 import type { Compared } from '#ops/stacks/history.ts';
@@ -23,7 +22,7 @@ export function addStackHistory(stacks: Command, env: Environment): void {
         ageOf(one.created_at, context.clock.now()),
         one.created_by,
         `${one.state}${one.version === undefined ? ', not kept' : ''}`,
-        describeOrigin(one),
+        one.description,
         listed([...(one.services ?? []), ...(one.dropped ?? [])].map((name) => name.replace(`${stack}-`, ''))),
       ]);
     });
@@ -58,21 +57,6 @@ export function addStackHistory(stacks: Command, env: Environment): void {
         ].join('\n'),
       );
     });
-}
-
-function describeOrigin({ origin: { commit, directory, machine, subject, template, to, type } }: Deployment): string {
-  const id = commit?.slice(0, 12);
-  const words = {
-    files: [[machine, directory].filter(Boolean).join(':') || 'files'],
-    edit: ['edit of', subject],
-    variables: ['variable', subject],
-    overrides: [subject],
-    pull: ['stack pull'],
-    rollback: ['rollback to', to],
-    commit: ['commit', id, subject],
-    template: ['template', template, id],
-  }[type];
-  return words.filter(Boolean).join(' ');
 }
 
 const toneOf = { '+': 'good', '-': 'bad', '@': 'dim' } as const;

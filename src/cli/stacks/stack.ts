@@ -99,7 +99,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
     .addOption(waitFlag())
     .run(async (context, stack, { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags }) => {
       const { from, keepImages } = flags;
-      if (from !== undefined) return deployFrom(context, stack, from, { ...flags, prune, wait }, stdin);
+      if (from !== undefined) return deployFrom(context, stack, from, { ...flags, dryRun, prune, wait }, stdin);
       refuseGitFlags(flags);
       const takeOver = flags.takeOver ? { timeoutMs: wait ?? parseDuration(defaultWait, '--wait') } : undefined;
       const { collectBundle, confirmedVariables } = await import('./compose-bundle.ts');

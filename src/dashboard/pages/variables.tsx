@@ -3,7 +3,7 @@ import { useMutation } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useState } from 'react';
 import { useMay } from '#dashboard/api/person.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { CheckField, TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { ctl, printable, QuietButton } from '#dashboard/ui/text.tsx';
@@ -100,16 +100,17 @@ function changeOf({ stack, service }: Owner, name: string, value: string | null)
 
 function Change({ owner, label, name, value }: { owner: Owner; label: string; name?: string; value?: string | undefined }) {
   const { values, bind, reset } = useFields({ name: name ?? '', value: value ?? '' });
-  const [isTouched, setTouched] = useState(false);
+  const [isEmptyMeant, setEmptyMeant] = useState(false);
+  const isEmpty = values.value === '';
   return (
     <Action
       label={label}
       title={name === undefined ? `Add a variable to ${owner.service ?? owner.stack}` : `Change ${name}`}
-      isIncomplete={values.name.trim() === '' || !isTouched || values.value === value}
+      isIncomplete={values.name.trim() === '' || (isEmpty && !isEmptyMeant) || values.value === value}
       onOpen={reset}
       onClose={() => {
         reset();
-        setTouched(false);
+        setEmptyMeant(false);
       }}
       {...changeOf(owner, values.name.trim(), values.value)}
     >
@@ -118,9 +119,10 @@ function Change({ owner, label, name, value }: { owner: Owner; label: string; na
         label="Value"
         rows={2}
         hint={/^\s|\s$/.test(values.value) && 'It begins or ends with a space or a line break, which the app gets too'}
-        onFocus={() => setTouched(true)}
+        placeholder={name !== undefined && value === undefined ? 'The new value. The current one is hidden' : undefined}
         {...bind('value')}
       />
+      {isEmpty && value !== '' && <CheckField label="Set it to an empty text" checked={isEmptyMeant} onChange={setEmptyMeant} />}
     </Action>
   );
 }

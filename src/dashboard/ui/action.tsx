@@ -125,7 +125,6 @@ function useValues(requests: readonly AccessRequest[], isRefused: boolean) {
 const ofOwnFiles = new Set<OperationName>(['applyDocuments', 'deployApp', 'deployStack']);
 const granting = new Set<OperationName>([
   'addGrant',
-  'undoRollout',
   'approveCommit',
   'startDatabaseRotation',
   'pullStack',

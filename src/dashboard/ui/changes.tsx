@@ -1,5 +1,6 @@
 // Shows what an action would change, and the host access that it asks for.
 import type { ResultOf } from '#dashboard/api/types.ts';
+import { rowsOf } from './differences.ts';
 import { Notice } from './layout.tsx';
 import { count, Output, printable, Sentence, Status, type Tone } from './text.tsx';
 
@@ -29,17 +30,16 @@ export function changeOf(subject: string, before: object | undefined, after: Rec
 
 const tones: Record<Change['action'], Tone> = { create: 'good', update: 'busy', delete: 'bad', unchanged: 'idle' };
 
-const show = (value: unknown): string => printable(typeof value === 'string' && value !== '' ? value : JSON.stringify(value));
-
 export function Differences({ differences }: { differences: readonly Difference[] }) {
   return (
     <dl className="differences">
-      {differences.map(({ path, before, after }) => (
-        <div key={path}>
-          <dt>{path.replace(/^\$\.?/, '').replace(/^run\.secrets\[\d+\]\.variables\./, 'fingerprint of ') || 'record'}</dt>
+      {rowsOf(differences).map(({ label, before, after, words }, at) => (
+        <div key={at}>
+          <dt>{printable(label)}</dt>
           <dd>
-            {before !== undefined && <del>{show(before)}</del>}
-            {after !== undefined && <ins>{show(after)}</ins>}
+            {before !== undefined && <del>{printable(before)}</del>}
+            {after !== undefined && <ins>{printable(after)}</ins>}
+            {words !== undefined && <span className="muted">{words}</span>}
           </dd>
         </div>
       ))}

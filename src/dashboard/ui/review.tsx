@@ -1,7 +1,7 @@
 // What the controller would make of a change, while the user edits it.
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useState } from 'react';
-import { call } from '#dashboard/api/client.ts';
+import { call, RequestError } from '#dashboard/api/client.ts';
 import type { InputOf, OperationName, ProgressOf } from '#dashboard/api/types.ts';
 import { Changes, type Preview } from './changes.tsx';
 import { Empty, Failure, Loaded, Notice, Section } from './layout.tsx';
@@ -15,12 +15,15 @@ const dryRuns: Partial<Record<OperationName, OperationName>> = {
   applyDocuments: 'diffDocuments',
   deployStack: 'diffStack',
   deployApp: 'diffApp',
+  connectStack: 'diffRepository',
+  undoRollout: 'diffUndo',
   changeService: 'changeService',
   editStack: 'editStack',
   rollbackStack: 'rollbackStack',
   setStackVariables: 'setStackVariables',
 };
 
+const withoutAccess = 'The cluster may not read the repository yet, so it cannot show the services. Select Deploy to see what it needs';
 const pauseMs = 600;
 const tones = { refused: 'bad', ignored: 'warn', warning: 'warn', note: 'idle' } as const;
 const fileNameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
@@ -40,7 +43,9 @@ export type DryRun = NonNullable<ReturnType<typeof useDryRun>>;
 /** Runs the dry run of an operation; undefined if it has none, or without an input. `preview` is that of exactly this input. */
 export function useDryRun<N extends OperationName>(operation: N, input: InputOf<N> | undefined, dialog?: { isWriting: boolean }) {
   const name = dryRuns[operation];
-  const text = name && input ? JSON.stringify(name === operation ? { ...input, dryRun: true } : input) : '';
+  // Only a dialog shows the differences. Those of manifests have their values anyway.
+  const options = { ...(name === operation && { dryRun: true }), ...(dialog && name !== 'diffDocuments' && { showValues: true }) };
+  const text = name && input ? JSON.stringify({ ...input, ...options }) : '';
   const settled = useSettled(text);
   const query = useQuery({
     queryKey: ['dryRun', name, settled, dialog !== undefined],
@@ -49,6 +54,9 @@ export function useDryRun<N extends OperationName>(operation: N, input: InputOf<
       const events: StackEvent[] = [];
       const onProgress = (event: StackEvent) => events.push(event);
       const result = await call(name as 'diffStack', JSON.parse(settled), { signal, onProgress }).catch((error: Error) => error);
+      // The deployment creates the deploy key, and then says what the repository needs.
+      if (result instanceof RequestError && result.problem.code === 'git_denied')
+        return { events: [{ type: 'note', message: withoutAccess } satisfies StackEvent], outcome: undefined };
       const outcome: Error | Preview | undefined = Array.isArray(result) ? events.find((one) => one.type === 'preview')?.preview : result;
       return { events, outcome };
     },

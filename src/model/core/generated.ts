@@ -6326,9 +6326,21 @@ export interface ServiceRevision {
     health?: Health1;
   };
   /**
-   * Order in which the revisions were requested; a repeated request gets a new number.
+   * Counts the revisions of the service. It stays if a rollback requests the revision again.
    */
   number?: number;
+  /**
+   * Orders the revisions by their last request. Default: `number`.
+   */
+  order?: number;
+  /**
+   * The number of the revision that it first replaced. Default: the previous number.
+   */
+  based_on?: number;
+  /**
+   * RFC 3339 date and time with zone.
+   */
+  requested_again_at?: string;
 }
 /**
  * How to probe readiness.
@@ -7521,6 +7533,24 @@ export interface Deployment {
     [k: string]: string;
   };
   /**
+   * By service, how it changed the spec. `rollout undo` finds the deployments to undo by these digests, which ignore restarts and pulls.
+   */
+  changed_specs?: {
+    /**
+     * The change of one service.
+     */
+    [k: string]: {
+      /**
+       * Absent if the service is new.
+       */
+      from?: string;
+      /**
+       * The spec that it wrote.
+       */
+      to: string;
+    };
+  };
+  /**
    * Its files have `x-photoncloud.backup`. If the next files lack that, `backup` is removed.
    */
   sets_backup?: boolean;
@@ -7561,6 +7591,10 @@ export interface DeploymentOrigin {
    * The deployment that a rollback has restored.
    */
   to?: number;
+  /**
+   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   */
+  rolled_back?: string;
 }
 /**
  * The controllers that changed this cluster: key `history`, written by the leader soon after each change. Programs remember the last entry; a store without it was restored from an older state, and is frozen until `epoch` in `meta` is raised.

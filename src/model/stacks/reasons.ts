@@ -1,22 +1,14 @@
 // Reasons that are about stacks.
+import type { DeploymentOrigin } from '#model/core/generated.ts';
 import { type Details, fact, row } from '#model/core/reason-row.ts';
+import { describeOrigin } from './origin.ts';
 
-const origins = new Map([
-  ['edit', 'an edit'],
-  ['variables', 'changed variables'],
-  ['overrides', 'a changed domain or database'],
-  ['pull', 'newer images'],
-  ['template', 'a catalogue'],
-]);
+const deployment = { number: 'number', user: 'text', origin: 'text', commit: 'text?', to: 'number?', service: 'text?' } as const;
 
-const deployment = { number: 'number', user: 'text', origin: 'text', commit: 'text?', to: 'number?' } as const;
-
-function originText({ commit, origin, to }: Details<typeof deployment>): string {
-  if (origin === 'rollback') return `a rollback to deployment ${to}`;
-  return `from ${origin === 'commit' ? `commit ${commit?.slice(0, 7)}` : (origins.get(origin) ?? origin)}`;
+function deploymentText({ commit, number, origin, service, to, user }: Details<typeof deployment>): string {
+  const given = { type: origin, commit, to, rolled_back: service } as DeploymentOrigin;
+  return `deployment ${number} by ${user} (${describeOrigin(given)})`;
 }
-
-const deploymentText = (one: Details<typeof deployment>): string => `deployment ${one.number} by ${one.user} (${originText(one)})`;
 
 export const stackReasons = {
   deployed: fact(deployment, (one) => `${deploymentText(one)} was applied`),

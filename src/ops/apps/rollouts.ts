@@ -6,7 +6,7 @@ import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
-import { isPromoted, nextNumber, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
+import { isPromoted, nextOrder, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { withKeptImage, withPin } from '#plan/databases/kept-image.ts';
@@ -20,6 +20,8 @@ import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { type Difference, differences } from '#ops/store/differences.ts';
 import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
+import { changedValues } from '#ops/secrets/changed-values.ts';
 import { obstaclesOf } from '#plan/apps/rollouts/progress.ts';
 
 interface OfService {
@@ -194,10 +196,10 @@ export function withRevision(service: Service, target: ServiceRevision, revision
   const health = healthOfRevision(service.health, recorded);
   const next = { ...others, ...spec, run: withVersionsOf(spec.run, service.run), ...(health && { health }) };
   const isChosen = revisions.some(({ followed }) => followed) && requestedRevision(next, revisions) !== target.revision;
-  return isChosen ? { ...next, returned_to: { revision: target.revision, after_number: nextNumber(service, revisions) - 1 } } : next;
+  return isChosen ? { ...next, returned_to: { revision: target.revision, after_number: nextOrder(service, revisions) - 1 } } : next;
 }
 
-/** The result of `undoRollout`. */
+/** The result of `writeUndo`. */
 export interface Undone extends Changed {
   /** The revision that the service returns to. */
   target: ServiceRevision;
@@ -211,44 +213,64 @@ export interface Undone extends Changed {
   grant?: 'created' | 'updated' | 'deleted';
 }
 
-/**
- * Writes the spec of a previous revision into the service, and resumes a paused rollout. Throws `GrantNeeded`, and as `undoTarget` and
- * `checkVersions`.
- * @role deployer for stacks, changes
- */
-export async function undoRollout(context: OpContext, input: OfService & Consent & { toRevision?: string | undefined }): Promise<Undone> {
-  const { service: name, toRevision } = input;
+/** The input of `readUndo`. */
+export interface UndoInput extends OfService, Consent {
+  /** A number or id from `rolloutHistory`. Default: the previous revision. */
+  toRevision?: string | undefined;
+}
+
+/** The rollback of a service before it is written. */
+export interface Undo {
+  stored: Service;
+  target: ServiceRevision;
+  /** Returns a record of the service with the spec of the target, and without a pause. Throws as `checkVersions`. */
+  restore: (service: Service) => Service;
+  /** Describes the rollback that has written this record. */
+  describe: (restored: Service) => Omit<Undone, keyof Changed>;
+}
+
+/** Chooses the revision to which a service rolls back. Throws as `undoTarget`. */
+export async function readUndo(context: OpContext, { service: name, toRevision }: UndoInput): Promise<Undo> {
   const [records, status] = await readRollout(context, name);
   const { record: stored } = await readValid(context, 'service', [name]);
-  const versionsOf = await readVersions(
-    context,
-    records.map(({ spec }) => ({ ...stored, ...spec })),
-  );
-  let target!: ServiceRevision;
-  let next!: Service;
-  let undone: Difference[] = [];
-  let resumed = false;
+  checkRollsOut(stored);
+  const target = undoTarget(stored, records, status, toRevision);
+  const versionsOf = await readVersions(context, [{ ...stored, ...target.spec }]);
+  const isOther = target.revision !== requestedRevision(stored, records, status);
+  return {
+    stored,
+    target,
+    restore(service) {
+      const next = withRevision(service, target, records);
+      checkVersions(next, versionsOf, target);
+      // The way back must not wait for a promotion.
+      return updateSettingsOf(next).canary > 0 && isOther ? withPromotion(next, target.revision, records) : next;
+    },
+    describe(restored) {
+      const used = new Map(secretsOf(restored).map(({ version = '', ...id }) => [version, id]));
+      return {
+        target,
+        differences: differences(withPause(stored, false), restored).filter(({ path }) => !path.startsWith('$.promoted')),
+        secrets: [...used].map(([version, id]) => ({ name: id.name, version, is_current: versionsOf(id)[0] === version })),
+        resumed: updateSettingsOf(stored).paused,
+      };
+    },
+  };
+}
+
+/** Writes a rollback into the record of its service, and nowhere else. Throws `GrantNeeded`, and as `Undo.restore`. */
+export async function writeUndo(context: OpContext, { describe, restore, stored }: Undo, consent: Consent): Promise<Undone> {
+  let restored = stored;
   let grant: Undone['grant'];
   const changed = await changeService(
     context,
-    name,
-    (service) => {
-      target = undoTarget(service, records, status, toRevision);
-      resumed = updateSettingsOf(service).paused;
-      next = withRevision(service, target, records);
-      checkVersions(next, versionsOf, target);
-      undone = differences(withPause(service, false), next);
-      // The way back must not wait for a promotion.
-      const isOther = target.revision !== requestedRevision(service, records, status);
-      return updateSettingsOf(service).canary > 0 && isOther ? withPromotion(next, target.revision, records) : next;
-    },
-    writeWithGrant(context, { ...input, isUndo: true }, (one) => {
+    stored.name,
+    (service) => (restored = restore(service)),
+    writeWithGrant(context, { ...consent, isUndo: true }, (one) => {
       grant = one && (one.after ? (one.write.expect === 0 ? 'created' : 'updated') : 'deleted');
     }),
   );
-  const used = new Map(secretsOf(next).map(({ version = '', ...id }) => [version, id]));
-  const secrets = [...used].map(([version, id]) => ({ name: id.name, version, is_current: versionsOf(id)[0] === version }));
-  return { ...changed, target, differences: undone, secrets, resumed, ...(changed.changed && grant && { grant }) };
+  return { ...changed, ...describe(restored), ...(changed.changed && grant && { grant }) };
 }
 
 /** Returns the revision of new instances: the requested one, or the previous one if the requested one failed or awaits its promotion. */
@@ -276,20 +298,28 @@ export async function rolloutHistory(
 /** A revision with its differences instead of its spec. */
 export interface ComparedRevision extends Omit<ServiceRevision, 'spec'> {
   current: boolean;
-  /** What it has changed; absent in the oldest one. */
+  /** What it has changed in the revision that it first replaced; absent if that one is no longer recorded. */
   from_previous?: Difference[];
   /** What `undoRollout` to it would change in the service. */
   to_return: Difference[];
 }
 
-/** Returns what `rolloutHistory` does, with the differences between the revisions. @role viewer for stacks */
-export async function compareRevisions(context: OpContext, input: OfService): Promise<ComparedRevision[]> {
+/**
+ * Returns what `rolloutHistory` does, with the differences between the revisions. `showValues`: as `changedValues` adds them.
+ * @role viewer for stacks, secret
+ */
+export async function compareRevisions(context: SecretsContext, input: OfService & { showValues?: boolean }): Promise<ComparedRevision[]> {
   const [history, { record }] = await Promise.all([rolloutHistory(context, input), readValid(context, 'service', [input.service])]);
-  return history.map((one, at) => {
-    const [{ spec, ...revision }, previous] = [one, history[at + 1]];
+  const valuesOf = changedValues(context, record.stack);
+  const compared: ComparedRevision[] = [];
+  for (const one of history) {
+    const { spec, ...revision } = one;
+    const previous = history.find(({ number }) => number === (one.based_on ?? (one.number ?? 0) - 1));
+    const values = previous && input.showValues ? await valuesOf(previous.spec.run, spec.run) : [];
     const back = differences(withPause(record, false), withRevision(record, one, history));
-    return { ...revision, ...(previous && { from_previous: differences(previous.spec, spec) }), to_return: back };
-  });
+    compared.push({ ...revision, ...(previous && { from_previous: [...differences(previous.spec, spec), ...values] }), to_return: back });
+  }
+  return compared;
 }
 
 /** The fields of the status are absent until a controller has written one. */

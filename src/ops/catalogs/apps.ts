@@ -35,7 +35,7 @@ export interface ShownApp extends AppSummary {
 
 /** The input of `deployApp` and `diffApp`. */
 export interface AppInput
-  extends Pick<DeployInput, 'confirmed' | 'dataOn' | 'ignoreDataOn' | 'keepImages' | 'laterRevisions' | 'prune' | 'stack'> {
+  extends Pick<DeployInput, 'confirmed' | 'dataOn' | 'ignoreDataOn' | 'keepImages' | 'laterRevisions' | 'prune' | 'showValues' | 'stack'> {
   /** `[CATALOG/]NAME` of the template to install. Without it, the stack is updated from its template. */
   template?: string | undefined;
   /** One without a service is the host name of the app. Default of an update: those of the last deployment. */

@@ -33,7 +33,6 @@ export async function checkDomain(context: DnsContext, { host }: { host: string 
   const nodes = (await readRecords(context, 'node')).filter(({ roles }) => roles?.includes(ingressRole));
   const endpoints = await readEndpoints(context);
   const own = nodes.flatMap(({ ip, node_id: id }) => [floating ?? [], endpoints.get(id) ?? ip].flat());
-  if (isLocalName(host) && own.length > 0)
-    return { state: 'local', message: `${host} needs no DNS record: ingress nodes announce it on their local network` };
-  return compareAddresses(host, isIp(host) || own.length === 0 ? [host] : await context.resolveHost(sampleHostOf(host)), own);
+  const needsLookup = !isIp(host) && !isLocalName(host) && own.length > 0;
+  return compareAddresses(host, needsLookup ? await context.resolveHost(sampleHostOf(host)) : [host], own);
 }

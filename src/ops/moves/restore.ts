@@ -14,7 +14,7 @@ import { forEverMs } from '#ops/jobs/runs.ts';
 import { createMove, moveRows, type MoveStarted, startedOf } from './moves.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
-import { undoRollout, undoTarget, withRevision } from '#ops/apps/rollouts.ts';
+import { readUndo, undoTarget, withRevision, writeUndo } from '#ops/apps/rollouts.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { pointAfterDump } from '#plan/backups/archives.ts';
@@ -73,7 +73,7 @@ export async function* restoreRevision(context: OpContext, input: RestoreRevisio
   const ids = moves.map(({ id }) => id);
   const switched = yield* waitRows(context, moveRows(context, ids, 'switched'), forEverMs);
   if (switched.outcome !== 'done') return switched;
-  await undoRollout(context, { ...input, service, toRevision: revision });
+  await writeUndo(context, await readUndo(context, { service, toRevision: revision }), input);
   return yield* waitRows(context, moveRows(context, ids), forEverMs);
 }
 

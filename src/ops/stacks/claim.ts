@@ -17,6 +17,7 @@ import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-
 import { pinnedDigestOf } from '#plan/images/reference.ts';
 import { backupAfter, droppedOf, isWriting, keptOf, longestWriteMs, revisionsAfter } from '#plan/stacks/deployments.ts';
 import { followerOf, sourceAfter } from '#plan/stacks/following.ts';
+import { changedSpecs } from '#plan/stacks/undo.ts';
 import type { PlannedVariables } from '#plan/stacks/variables.ts';
 import type { StackEvent } from './events.ts';
 import { changeStackRecord, type Content, encodeContent } from './record.ts';
@@ -135,7 +136,7 @@ async function* putContent(context: SecretsContext, claim: Claim, content: Conte
   } catch (thrown) {
     const { code, message, next } = asPhotonError(thrown);
     // The others are still on a machine, in a repository, or in the history.
-    if (['edit', 'variables', 'template'].includes(claim.origin.type))
+    if (['edit', 'variables', 'overrides', 'template'].includes(claim.origin.type) && !claim.origin.rolled_back)
       throw new PhotonError(code, `could not keep the files: ${message}; no service was changed`, {
         where: `stack ${stack}`,
         next: next ?? `To deploy from files instead, get them with: photoncloud-ctl stack export ${stack}`,
@@ -160,6 +161,9 @@ async function describe(context: OpContext, claim: Claim, version?: string): Pro
     const pin = withPin(service, recorded?.image_digest ?? pinnedDigestOf(service.run ?? {})).run?.pinned_image;
     if (pin !== undefined) images.push([service.name, pin]);
   }
+  const specs = changedSpecs(
+    changed.map(({ base, isValid, record }) => ({ base: isValid ? (base as Service) : undefined, record: record as Service })),
+  );
   const built = files ? Object.values(files.content.bundle.built ?? {}) : (latest?.built_images ?? []);
   return {
     number: (latest?.number ?? 0) + 1,
@@ -172,6 +176,7 @@ async function describe(context: OpContext, claim: Claim, version?: string): Pro
     ...(dropped.length > 0 && { dropped: dropped.map(({ name }) => name) }),
     ...(built.length > 0 && { built_images: built }),
     ...(images.length > 0 && { previous_images: Object.fromEntries(images) }),
+    ...(Object.keys(specs).length > 0 && { changed_specs: specs }),
     ...((files ? files.backup : latest?.sets_backup) && { sets_backup: true }),
   };
 }

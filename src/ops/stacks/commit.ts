@@ -21,7 +21,7 @@ import { buildProject } from './build.ts';
 import { deployBundle, waitDeployed } from './deploy.ts';
 import type { StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
-import { openRepository } from './repository.ts';
+import { openRepository, type Repository } from './repository.ts';
 
 /** Returns the text of a secret; undefined if it does not exist. */
 export async function readText(context: SecretsContext, id: SecretId): Promise<string | undefined> {
@@ -80,16 +80,21 @@ export interface CommitInput extends Consent {
   onBuild?: () => Promise<unknown>;
 }
 
+/** Reads the compose files of a commit with the settings of a source. Throws as `readProject`. */
+export function readCommit(repository: Repository, git: GitSource, commit: string, variables: Record<string, string>) {
+  const { env_files, files: names, path, profiles } = git;
+  return repository.readProject({ commit, path, names, env_files, profiles, variables });
+}
+
 /** Reads a commit, builds its images, and deploys it. Throws as `readProject`, `buildProject` and `deployStack`. */
 export async function* deployCommit(
   context: StackContext,
   { commit, git, onBuild, record: { deployments, stack }, remote, variables, ...consent }: CommitInput,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const { env_files, files: names, path, profiles, routes = [] } = git;
   const repository = await openRepository(context, { stack, remote });
-  const project = await repository.readProject({ commit, path, names, env_files, profiles, variables });
+  const project = await readCommit(repository, git, commit, variables);
   if (project.builds.length > 0) await onBuild?.();
-  const bundle = withRoutes(await buildProject(context, { stack, remote, project, variables }), routes);
+  const bundle = withRoutes(await buildProject(context, { stack, remote, project, variables }), git.routes ?? []);
   const origin = { type: 'commit', commit, author: project.author, subject: plainText(project.subject, 200) } as const;
   const input = { ...consent, stack, bundle, origin, basedOn: deployments?.[0]?.number ?? 0, prune: true };
   return yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, { type: 'commit' });

@@ -8,11 +8,15 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { DeploymentOrigin, MTLSPolicy, Service, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { isWithin } from '#model/core/path.ts';
+import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import { type ImagesContext, sendBuiltImages } from '#ops/images/push.ts';
 import { type Change, plannedOf, grantSubject } from '#ops/write/change.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import { type Preview, previewChanges } from '#ops/write/preview.ts';
+import { noteFailedBases } from '#ops/write/stalled-rollouts.ts';
+import { refuseTakenRoutes } from '#ops/write/warnings.ts';
+import { changedValues } from '#ops/secrets/changed-values.ts';
 import { planChanges, writeChanges } from '#ops/write/write.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { refuseRenames } from '#ops/write/database-guards.ts';
@@ -38,6 +42,7 @@ import { decideOldData, type OldProject, type PlannedTakeover, planTakeover } fr
 import { withAttachment } from '#plan/stacks/external-networks.ts';
 import { requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { pinnedDigestOf } from '#plan/images/reference.ts';
+import { addedByOverrides, hasAddedDatabase, type Overrides, overrideWarnings } from '#plan/stacks/overrides.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { withStoredPin } from '#plan/stacks/pulls.ts';
 import { type PlannedVariables, setByDeployers } from '#plan/stacks/variables.ts';
@@ -55,11 +60,10 @@ import {
   type StackContext,
   withArchives,
 } from './directories.ts';
-import type { StackEvent } from './events.ts';
+import type { DryRun, StackEvent } from './events.ts';
 import { checkNamedNodes, findExisting } from './existing.ts';
 import { findAttachments } from './external-networks.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
-import { addedByOverrides, hasAddedDatabase, remarkOverrides } from './overrides.ts';
 import { planPulls, type PullInput } from './pulls.ts';
 import { requestReturn } from './hand-back.ts';
 import {
@@ -81,7 +85,7 @@ import { deleteWithSecrets, type PlannedSecret, protectValues, putSecrets, secre
 import { recordsIn, recordIn } from '#plan/core/entries.ts';
 
 /** The input of `deployStack` and `diffStack`. */
-export interface DeployInput extends Consent, DataChoice {
+export interface DeployInput extends Consent, DataChoice, Pick<DryRun, 'showValues'> {
   stack: string;
   bundle: ComposeBundle;
   /** Also deletes the services that the compose files no longer have. */
@@ -180,7 +184,7 @@ async function* convertForNodes(
 
 /** Decides whether the user has not chosen all that the records have. `ofDeployers`: the used variables that a deployer may have set. */
 function storedPartsOf(
-  { basis, overrides }: { basis: Basis; overrides: NonNullable<Stack['overrides']> },
+  { basis, overrides }: { basis: Basis; overrides: Overrides },
   variables: PlannedVariables,
   { services, usedVariables }: Conversion,
   mayGrant: boolean,
@@ -234,13 +238,13 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
     otherwise: 'To deploy with the images that the services have, add --keep-images',
   };
   const pulled = old ? await pulls.plan(pulls.manifests) : yield* planPulls(context, pulls);
-  const changes = basis.type === 'rollback' ? await Promise.all(pulled.map((change) => withoutHolds(context, change))) : pulled;
+  const changes = basis.type === 'rollback' ? await planRollback(context, pulled, basis, supplied) : pulled;
   refuseForeign(stack, changes);
-  for (const { name } of services.filter((one) => one.stopped && servicesOf(changes).some((it) => it.name === one.name && !it.stopped)))
-    yield { type: 'warning', message: `${name} is stopped, and this deployment starts it again` };
+  yield* remarkChanges(context, changes, basis);
   const unchosen = changes.filter(({ manifest }) => basis.type !== 'edit' || !basis.jobs?.includes(manifest.ids[0] ?? ''));
-  const checked = isStored ? unchosen : addedByOverrides(given.overrides, unchosen);
+  const checked = isStored ? unchosen : addedChanges(given.overrides, unchosen);
   await refuseBeyondStack(context, stack, checked, { isKept: isKept(basis), variables: isStored ? ofDeployers : [] });
+  if (isForHosts(input)) await refuseTakenRoutes(context, changes, prune === true ? unlisted : []);
   if (ofData) {
     await refuseSecondWriters(context, changes.filter(isService), ofData, others);
     await checkLeftData(context, changes.filter(isService), ofData);
@@ -264,9 +268,61 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
   };
 }
 
+async function* remarkChanges(context: OpContext, changes: readonly Change[], basis: Basis): AsyncGenerator<StackEvent> {
+  if (basis.type === 'edit') await noteFailedBases(context, changes);
+  for (const { base, record } of changes.filter(isService) as { base?: Service; record: Service }[])
+    if (base?.stopped && !record.stopped)
+      yield { type: 'warning', message: `${record.name} is stopped, and this deployment starts it again` };
+}
+
+function* remarkOverrides(
+  { basis, clusterVariables, overrides }: { basis: Basis; clusterVariables: Record<string, string>; overrides: Overrides },
+  { inactive, services: desired }: Conversion,
+  present: readonly Service[],
+): Generator<StackEvent> {
+  const given = { isRollback: basis.type === 'rollback', overrides, variables: Object.keys(clusterVariables) };
+  for (const message of overrideWarnings(given, { desired, inactive, present })) yield { type: 'warning', message };
+}
+
+/** Returns the changes of services, each with only what the overrides add to it. */
+function addedChanges(overrides: Overrides, changes: readonly Change[]): Change[] {
+  const byName = new Map(changes.filter(isService).map((change) => [(change.record as Service).name, change]));
+  const added = addedByOverrides(overrides, servicesOf(changes), (name) => byName.get(name)?.verdict === 'create');
+  return [...byName].flatMap(([name, change]) => (added.has(name) ? { ...change, record: added.get(name) as Service } : []));
+}
+
+/** Checks whether the user has named host names for a deployment, which is pointless without them. */
+const isForHosts = ({ origin }: DeployInput): boolean =>
+  origin?.type === 'template' || (origin?.type === 'overrides' && !origin.rolled_back);
+
+async function planRollback(
+  context: OpContext,
+  pulled: Change[],
+  { narrow }: Basis & { type: 'rollback' },
+  supplied: readonly SecretVersionId[],
+): Promise<Change[]> {
+  const changes = (await narrow?.(pulled, (manifests) => planChanges(context, manifests, { supplied, whole: true }))) ?? pulled;
+  return Promise.all(changes.map((change) => withoutHolds(context, change)));
+}
+
+/** Returns the changes with the differences of `changedValues`. */
+export async function withValues(
+  context: SecretsContext,
+  stack: string | undefined,
+  changes: readonly Change[],
+  planned?: readonly PlannedSecret[],
+): Promise<Change[]> {
+  const [valuesOf, shown] = [changedValues(context, stack, planned), [] as Change[]];
+  for (const change of changes) {
+    const values = isService(change) ? await valuesOf((change.base as Service | undefined)?.run, (change.record as Service).run) : [];
+    shown.push({ ...change, differences: [...change.differences, ...values] });
+  }
+  return shown;
+}
+
 /**
  * Returns what `deployStack` would change, and the controller's next actions. Writes nothing, and throws as `deployStack`.
- * @role viewer for stacks
+ * @role viewer for stacks, secret
  */
 export async function* diffStack(context: StackContext, input: DeployInput): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
   return yield* diffBundle(context, input, { type: 'own' });
@@ -275,9 +331,10 @@ export async function* diffStack(context: StackContext, input: DeployInput): Asy
 /** Returns what `deployBundle` would change. */
 export async function* diffBundle(context: StackContext, input: DeployInput, basis: Basis): ReturnType<typeof diffStack> {
   const plan = yield* planStack({ ...context, directories: withArchives(context.directories, input.bundle) }, input, basis);
-  const { changes, left, takeover } = plan;
+  const { left, takeover } = plan;
+  const changes = input.showValues ? await withValues(context, input.stack, plan.changes, plan.secrets) : plan.changes;
   const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
-  if (Object.keys(input.bundle.built ?? {}).length > 0)
+  if (basis.type === 'own' && Object.keys(input.bundle.built ?? {}).length > 0)
     warnings.push('The built images were not sent, so nodes may lack them in this preview');
   if (takeover) warnings.push('The containers were not stopped, and their node may lack their images in this preview');
   return { ...(await previewChanges(context, changes, grantOptionsOf(input, plan))), warnings };
@@ -330,7 +387,7 @@ export async function* deployBundle(
     yield { type: 'warning', message: `${name} was too large to keep. An instance waits if its node no longer has these files` };
   yield* sendDirectories(context, placed.transfers, basis.type === 'commit');
   const files = {
-    content: await contentOf(context, input, plan),
+    content: await contentOf(context, input, plan, overridesAfter(read, basis)),
     variables,
     source: input.source,
     backup: converted.backup,
@@ -343,12 +400,12 @@ export async function* deployBundle(
   return yield* asDeployment(context, claim, () => writeStack(context, input, plan, grants));
 }
 
-const overridesAfter = ({ overrides = {} }: Stack, basis: Basis) => (basis.type === 'edit' && basis.overrides) || overrides;
+const overridesAfter = ({ overrides = {} }: Stack, basis: Basis) => ('overrides' in basis && basis.overrides) || overrides;
 
 /** Checks whether a bundle is made of the content that the history keeps. */
 const isKept = ({ type }: Basis): boolean => type === 'edit' || type === 'rollback';
 
-async function contentOf(context: StackContext, { bundle, source }: DeployInput, plan: StackPlan): Promise<Content> {
+async function contentOf(context: StackContext, { bundle, source }: DeployInput, plan: StackPlan, overrides: Overrides): Promise<Content> {
   const { converted, placed, read, variables } = plan;
   const isOwn = ([name]: [string, string]): boolean => !converted.usedVariables.includes(name);
   const archives = { ...bundle.archives, ...(await readArchives(context.directories, placed.transfers, largestPlainContent / 2)) };
@@ -362,6 +419,7 @@ async function contentOf(context: StackContext, { bundle, source }: DeployInput,
     },
     variables: Object.fromEntries(converted.usedVariables.map((name) => [name, variables.values[name] ?? ''])),
     directories: Object.fromEntries([...placed.places].flatMap(([path, { content }]) => (content === undefined ? [] : [[path, content]]))),
+    ...(Object.keys(overrides).length > 0 && { overrides }),
     ...(from && !Object.hasOwn(from, 'git') && { source: from }),
   };
 }

@@ -1,6 +1,7 @@
 // Connects a stack to a git repository, and controls how the controller follows it.
 // Guarantees: a source and its token are stored only after a builder has read the ref with them. A pinned host key changes only if the
 // user names the fingerprint of the new one.
+import { withRoutes } from '#compose/added-routes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt, GitSource, Stack } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -22,9 +23,10 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { createDeployKey } from '#pki/deploy-key.ts';
 import { recordIn } from '#plan/core/entries.ts';
 import { type CommitRequest, commitProgress, describeDeployed, followingObstacles, shortCommit } from '#plan/stacks/following.ts';
-import { deployCommit, putText, readDeployKey, readText, remoteOf, waitStack } from './commit.ts';
+import { diffBundle } from './deploy.ts';
+import { deployCommit, putText, readCommit, readDeployKey, readText, remoteOf, waitStack } from './commit.ts';
 import type { StackContext } from './directories.ts';
-import type { StackEvent } from './events.ts';
+import type { DryRun, StackEvent, StackPreview } from './events.ts';
 import { changeStackRecord, readStackRecord, readVariables, recordOrEmpty } from './record.ts';
 import { readStack } from './records.ts';
 import { storeVariables } from './redeploy.ts';
@@ -70,7 +72,60 @@ async function changeGit(context: OpContext, stack: string, change: (git: GitSou
  * @role deployer for stacks, changes, secret
  */
 export async function* connectStack(context: StackContext, input: ConnectInput): AsyncGenerator<MessageEvent, CommitRequest> {
-  const { fingerprint, newKey, prune, stack, token, url, variables = {}, ...settings } = input;
+  const { stack, token, url, variables = {} } = input;
+  const { before, commit, git } = yield* openSource(context, input, false);
+  if (Object.keys(variables).length > 0) await storeVariables(context, await recordOrEmpty(context, stack), variables);
+  if (token !== undefined) await putText(context, gitSecret(stack, 'token'), `${url}\n${token}`);
+  await changeStackRecord(context, stack, (record) => ({ ...record, source: { git } }));
+  yield { type: 'note', message: describeSource(stack, git) };
+  for (const { host } of before?.routes ?? [])
+    if (git.routes?.length && !git.routes.some((one) => one.host === host))
+      yield {
+        type: 'warning',
+        message: `This deployment removes the route for ${host}. To keep it, run the command again with each --host`,
+      };
+  return { request: git.request, commit };
+}
+
+/**
+ * Returns what the latest commit would change after `connectStack`. Builds and writes nothing, so for SSH the stack must have its deploy
+ * key already. Throws as `connectStack` and `deployStack`.
+ * @role deployer for stacks, secret
+ */
+export async function* diffRepository(
+  context: StackContext,
+  { showValues = false, ...input }: ConnectInput & Pick<DryRun, 'showValues'>,
+): AsyncGenerator<StackEvent, StackPreview> {
+  const { stack, variables: setVariables = {} } = input;
+  const { commit, git, repository } = yield* openSource(context, input, true);
+  const variables = { ...(await readVariables(context, await readStackRecord(context, stack))), ...setVariables };
+  const { builds, bundle, subject } = await readCommit(repository, git, commit, variables);
+  yield { type: 'note', message: `The latest commit is ${shortCommit(commit)}: ${subject}` };
+  const built = Object.fromEntries(builds.map(({ image }) => [image, unbuiltImage]));
+  const deployment = { stack, bundle: withRoutes({ ...bundle, built }, git.routes ?? []), setVariables, showValues, prune: true };
+  const preview = yield* diffBundle({ ...context, directories: repository.directories(commit) }, deployment, { type: 'commit' });
+  // Only `approveCommit` grants.
+  const { host_access: requests, refusal, warnings, ...rest } = preview;
+  return {
+    ...rest,
+    ...(refusal && requests.length === 0 && { refusal }),
+    // No node has the images yet, so the next steps are unknown.
+    ...(builds.length > 0 && { actions: [], blocked: [] }),
+    changes: rest.changes.filter(({ kind }) => kind !== 'grant'),
+    host_access: [],
+    warnings: [
+      ...warnings,
+      ...requests.map(({ access, service }) => `The commit waits for an operator's approval: ${service} asks for ${access.join(', ')}`),
+    ],
+  };
+}
+
+/** The placeholder for the id of an image that is not built yet. */
+const unbuiltImage = `sha256:${'0'.repeat(64)}`;
+
+/** Checks a source, and resolves its ref. Writes only a deploy key, and with `isDryRun` not even that. */
+async function* openSource(context: StackContext, input: ConnectInput, isDryRun: boolean) {
+  const { fingerprint, newKey, prune, stack, token, url, variables: _variables, ...settings } = input;
   checkStackName(stack);
   const { scheme, user } = parseGitUrl(url);
   const isSsh = scheme === 'ssh';
@@ -86,6 +141,10 @@ export async function* connectStack(context: StackContext, input: ConnectInput):
   const git: GitSource = { ref: 'HEAD', ...kept, ...given, url, request: context.random.hex(8) };
   validated('stack', { stack, source: { git } });
   if (isSsh) git.host_key = yield* pinHostKey(context, input, before);
+  if (isSsh && isDryRun && (newKey || !(await readDeployKey(context, stack))))
+    throw new PhotonError('git_denied', 'could not read the repository: the stack has no deploy key yet', {
+      next: 'The deployment creates the key, and names it',
+    });
   const publicKey = isSsh ? await ensureDeployKey(context, stack, newKey === true) : undefined;
   const remote = { ...(await remoteOf(context, stack, git)), ...(token !== undefined && { token }) };
   // GitHub accepts a token in place of the user, and viewers read the URL.
@@ -102,17 +161,7 @@ export async function* connectStack(context: StackContext, input: ConnectInput):
     throw new PhotonError(thrown.code, thrown.describe(), { next });
   });
   if (settings.path !== undefined) await repository.checkDirectory(commit, settings.path);
-  if (Object.keys(variables).length > 0) await storeVariables(context, await recordOrEmpty(context, stack), variables);
-  if (token !== undefined) await putText(context, gitSecret(stack, 'token'), `${url}\n${token}`);
-  await changeStackRecord(context, stack, (record) => ({ ...record, source: { git: { ...git, ref } } }));
-  yield { type: 'note', message: describeSource(stack, { ...git, ref }) };
-  for (const { host } of before?.routes ?? [])
-    if (git.routes?.length && !git.routes.some((one) => one.host === host))
-      yield {
-        type: 'warning',
-        message: `This deployment removes the route for ${host}. To keep it, run the command again with each --host`,
-      };
-  return { request: git.request, commit };
+  return { before, commit, git: { ...git, ref }, repository };
 }
 
 async function* pinHostKey(

@@ -4,6 +4,7 @@ import type { FileChange } from '#compose/compare.ts';
 import type { ExportedProject } from '#compose/export.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Deployment } from '#model/core/generated.ts';
+import { describeOrigin } from '#model/stacks/origin.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { parse } from '#ops/write/parsers.ts';
@@ -11,9 +12,9 @@ import { withOutcome } from './claim.ts';
 import { readContent, readVariables, recordOrEmpty } from './record.ts';
 
 /** Returns the kept deployments, newest first. Needs no controller. Throws `not_found`. @role viewer for stacks */
-export async function stackHistory(context: OpContext, { stack }: { stack: string }): Promise<Deployment[]> {
+export async function stackHistory(context: OpContext, { stack }: { stack: string }): Promise<(Deployment & { description: string })[]> {
   const record = await recordOrEmpty(context, stack);
-  if (record.deployments) return withOutcome(context, record);
+  if (record.deployments) return (await withOutcome(context, record)).map((one) => ({ ...one, description: describeOrigin(one.origin) }));
   throw new PhotonError('not_found', `no stack ${stack} was deployed in cluster ${context.clusterId}`, {
     next: 'To list all stacks: photoncloud-ctl stack list',
   });
@@ -38,15 +39,15 @@ export interface Compared {
 }
 
 /**
- * Compares the files and variables of two deployments. It names changed variables and secrets without their values, but shows the compose
- * files, which may have passwords.
+ * Compares the files, variables, domains and databases of two deployments. It names changed variables and secrets without their values,
+ * but shows the compose files, which may have passwords.
  * @role deployer for stacks, secret
  */
 export async function compareDeployments(context: SecretsContext, { bundle, stack, ...input }: CompareInput): Promise<Compared> {
   const record = await recordOrEmpty(context, stack);
   if (bundle) (await import('#compose/bundle.ts')).checkBundle(bundle);
   const next = bundle
-    ? { content: { bundle, variables: await readVariables(context, record) } }
+    ? { content: { bundle, variables: await readVariables(context, record), overrides: record.overrides } }
     : await readContent(context, record, input.to);
   const to = 'deployment' in next ? next.deployment.number : undefined;
   const previous = to === 1 && input.from === undefined ? undefined : await readContent(context, record, input.from ?? (to && to - 1));

@@ -29,6 +29,7 @@ export interface Content {
   directories: Record<string, string>;
   /** Absent for a git repository, which a rollback does not change. */
   source?: Stack['source'];
+  overrides?: Stack['overrides'];
 }
 
 /** So the history of a stack takes at most 5 MiB of the 128 MiB that all histories share. */
@@ -119,8 +120,8 @@ export async function readContent(
   const content = unlessThrown(() => {
     const found = parseJson(gunzipSync(value, { maxOutputLength: largestPlainContent }).toString()) as Content;
     checkBundle(found.bundle);
-    const { directories, source = {}, variables } = found;
-    const isSource = validateRecord('stack', { stack, source }, { unknownFields: 'refuse' }).ok && !source.git;
+    const { directories, overrides = {}, source = {}, variables } = found;
+    const isSource = validateRecord('stack', { stack, source, overrides }, { unknownFields: 'refuse' }).ok && !source.git;
     return isSource && [variables, directories].every(isTextsByName) ? found : undefined;
   });
   if (content) return { deployment, content };

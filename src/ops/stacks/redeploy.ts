@@ -173,7 +173,7 @@ export async function* rollbackStack(
     });
   const { content, deployment } = await readContent(context, record, number);
   const { bundle, source, variables } = content;
-  const isRepeated = to === undefined && deployment.origin.type === 'rollback';
+  const isRepeated = to === undefined && (deployment.origin.type === 'rollback' || !!deployment.origin.rolled_back);
   const restored = (isRepeated && deployment.origin.to) || number;
   const stored = await readVariables(context, record);
   const { usedVariables } = await parse(context, 'compose', bundle, { stack, clusterVariables: { ...stored, ...variables } });

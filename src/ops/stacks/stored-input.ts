@@ -13,6 +13,7 @@ import type { MessageEvent } from '#ops/core/stream.ts';
 import { describeDifference, differences } from '#ops/store/differences.ts';
 import { listKind } from '#ops/store/read.ts';
 import type { Change } from '#ops/write/change.ts';
+import type { Manifest } from '#ops/write/manifest.ts';
 import { scheduleProblems } from '#ops/write/schedule-check.ts';
 import { ownedKinds, Owners } from '#plan/access/owners.ts';
 import { StackScope } from '#plan/access/stack-scope.ts';
@@ -32,8 +33,16 @@ export type Basis =
    * content must take effect. `overrides` replace those of the stack.
    */
   | { type: 'edit'; seen: ComposeBundle['files']; changed: readonly string[]; jobs?: readonly string[]; overrides?: Stack['overrides'] }
-  /** Any deployer. `images`: as `imagesAfter` returns them. */
-  | { type: 'rollback'; images: ReadonlyMap<string, string> };
+  /** Any deployer. `images`: as `imagesAfter` returns them. `narrow` returns the changes to write, instead of those of the files. */
+  | {
+      type: 'rollback';
+      images: ReadonlyMap<string, string>;
+      overrides?: Stack['overrides'];
+      narrow?: (planned: readonly Change[], replan: Replan) => Promise<Change[]>;
+    };
+
+/** Compares whole records with the store, and with the secrets of the deployment. */
+export type Replan = (manifests: readonly Manifest[]) => Promise<Change[]>;
 
 /** Says what the deployment does with variables, settings and edits, and returns its backup settings. Throws `invalid_argument`. */
 export function* remarkSettings(

@@ -42,16 +42,28 @@ export function describeDifference({ path, ...difference }: Difference): string 
   return `${path}: ${text(difference.before)} → ${text(difference.after)}`;
 }
 
+/** Formats the differences of one record, without the version of a secret whose changed environment variables they name. */
+export function differenceLines(all: readonly Difference[]): string[] {
+  const isExplained = ({ path }: Difference): boolean =>
+    path.endsWith('].version') && all.some((other) => other.path.startsWith(path.replace(/version$/, 'variables')));
+  return all.filter((one) => !isExplained(one)).map(describeDifference);
+}
+
 /** The names in `variables` of a part of `run.secrets`. */
 function listedIn(part: unknown, isVariables: boolean): string[] {
   if (Array.isArray(part)) return part.flatMap((one) => listedIn(one, false));
   return isObject(part) ? (isVariables ? Object.keys(part) : listedIn(part['variables'], true)) : [];
 }
 
+/** Checks whether the name of an environment variable suggests a password. */
+export const isPasswordName = (name: string): boolean => /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|SALT|PRIVATE/i.test(name);
+
+/** Hides the password of each URL in a text. */
+export const withoutUrlPasswords = (text: string): string => text.replace(/(:\/\/[^:/@\s]*:)[^/\s]+@/g, '$1(hidden)@');
+
 /** Hides what looks like a password. `variable`: the name of the environment variable with this value. */
 function withoutPasswords(value: unknown, variable?: string, isEnv = false): unknown {
-  if (typeof value === 'string' && variable !== undefined)
-    return /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL/i.test(variable) ? '(hidden)' : value.replace(/(:\/\/[^:/@\s]*:)[^/\s]+@/g, '$1(hidden)@');
+  if (typeof value === 'string' && variable !== undefined) return isPasswordName(variable) ? '(hidden)' : withoutUrlPasswords(value);
   if (Array.isArray(value)) return value.map((one) => withoutPasswords(one));
   if (!isObject(value)) return value;
   const entries = Object.entries(value).map(([name, one]) => [name, withoutPasswords(one, isEnv ? name : undefined, name === 'env')]);

@@ -1,11 +1,10 @@
 // Adds notes to the output of apply about rollouts that do not continue by themselves: paused, failed or rolled back.
-// Guarantees: reads statuses once, and only if a service does not change.
 import type { Change } from './change.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { listKind } from '#ops/store/read.ts';
+import { listKind, readRecord } from '#ops/store/read.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
@@ -30,6 +29,17 @@ export async function noteStalledRollouts(context: OpContext, changes: readonly 
     }
     const how = isPaused(change) ? resume(change) : `photoncloud-ctl rollout restart ${nameOf(change)}`;
     change.notes.push(`nothing changes, and its rollout ${state === 'failed' ? 'failed' : 'was rolled back'}; to retry: ${how}`);
+  }
+}
+
+/** Adds a note to each change that builds on a revision whose rollout has failed: an automatic rollback leaves that in the record. */
+export async function noteFailedBases(context: OpContext, changes: readonly Change[]): Promise<void> {
+  for (const change of changes.filter(({ manifest, verdict }) => manifest.kind === 'service' && verdict === 'update')) {
+    const status = await readRecord(context, 'service-status', change.manifest.ids);
+    const { from_revision: previous, state } = status?.rollout ?? {};
+    if (previous === undefined || failedUpdateOf(status) || (state !== 'failed' && state !== 'rolled_back')) continue;
+    const undo = `photoncloud-ctl rollout undo ${nameOf(change)}`;
+    change.notes.push(`its last rollout has failed, and this change builds on that revision; to remove what has failed: ${undo}`);
   }
 }
 

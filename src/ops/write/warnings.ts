@@ -201,9 +201,8 @@ async function remarkClosing(context: OpContext, { notes, record }: Change, writ
   if (incomplete !== undefined) notes.push(`$.mesh_access: ${incomplete}`);
 }
 
-/** Adds a note to each changed service that does not get one of its routes. */
-async function remarkRoutes(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
-  if (!services.some((change) => (serviceOf(change).routes ?? []).length > 0)) return;
+/** Returns all services after the changes, and the routes that one of them then does not get. */
+async function settleChanged(context: OpContext, changes: readonly Change[]) {
   const entries = new Map((await readEntries(context, 'service')).map((entry) => [entry.key, entry]));
   for (const { manifest, record } of changes) {
     const { key, kind } = manifest;
@@ -213,12 +212,33 @@ async function remarkRoutes(context: OpContext, changes: readonly Change[], serv
   }
   const statuses = new Map<string, Entry<ServiceStatus>>();
   for (const found of await listKind(context, 'service-status')) if (found.ok) statuses.set(keyIdsOf(found)[0] ?? '', found.entry);
-  for (const conflict of (await compute(context, () => settleRoutes([...entries.values()], statuses))).conflicts) {
+  const all = [...entries.values()];
+  return { all, conflicts: (await compute(context, () => settleRoutes(all, statuses))).conflicts };
+}
+
+/** Throws `invalid_argument` if a change adds a route that another service has. `leaving`: services that are deleted afterwards. */
+export async function refuseTakenRoutes(context: OpContext, changes: readonly Change[], leaving: readonly Service[] = []): Promise<void> {
+  for (const conflict of (await settleChanged(context, changes)).conflicts) {
+    const change = changes.find(({ manifest }) => manifest.key === conflict.key);
+    if (!change || leaving.some(({ name }) => name === conflict.holder)) continue;
+    if ((change.base as Service | undefined)?.routes?.some(({ host }) => host === conflict.claim.host)) continue;
+    throw new PhotonError('invalid_argument', `${conflict.claim.host} is in use by service/${conflict.holder}; nothing was written`, {
+      where: change.manifest.name,
+      next: 'Choose another host name, or first remove it from that service',
+    });
+  }
+}
+
+/** Adds a note to each changed service that does not get one of its routes. */
+async function remarkRoutes(context: OpContext, changes: readonly Change[], services: readonly Change[]): Promise<void> {
+  if (!services.some((change) => (serviceOf(change).routes ?? []).length > 0)) return;
+  const { all, conflicts } = await settleChanged(context, changes);
+  for (const conflict of conflicts) {
     const change = services.find(({ manifest }) => manifest.key === conflict.key);
     const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit: editCommand('service', conflict.claim.service) });
     change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
   }
-  await remarkStreams(context, [...entries.values()], services);
+  await remarkStreams(context, all, services);
   await remarkLocalNames(context, services);
 }
 

@@ -79,13 +79,13 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     // Only through a deployment, which checks the grant of each service. The record refuses the commands of `backup`.
     executes: `source.template.catalog source.template.name source.template.commit source.template.hosts.host
       source.template.hosts.service source.template.hosts.port variables.version variables.names variables.of_operators
-      deployments.version deployments.previous_images source.git.url source.git.ref source.git.path source.git.files
+      deployments.version deployments.previous_images deployments.changed_specs source.git.url source.git.ref source.git.path source.git.files
       source.git.env_files source.git.profiles source.git.routes.host source.git.routes.service source.git.routes.port
       source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides`,
     harmless: `stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
       backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.stop backup.dump
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at
-      deployments.created_by deployments.origin.type deployments.origin.machine deployments.origin.directory
+      deployments.created_by deployments.origin.rolled_back deployments.origin.type deployments.origin.machine deployments.origin.directory
       deployments.origin.commit deployments.origin.subject deployments.origin.template deployments.origin.to deployments.state
       deployments.services deployments.dropped deployments.built_images deployments.sets_backup revisions deployments.origin.author`,
   },

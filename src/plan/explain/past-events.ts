@@ -110,8 +110,8 @@ const outcomes = {
 export function deploymentEvents({ deployments = [], stack }: Stack, nowMs: number): ListedEvent[] {
   return deployments
     .filter((one) => !isWriting(one, nowMs))
-    .map(({ created_at: at, created_by: user, number, origin: { commit, to, type }, state }) => {
-      const explained = explain(outcomes[state], { number, user, origin: type, commit, to });
+    .map(({ created_at: at, created_by: user, number, origin: { commit, rolled_back: service, to, type }, state }) => {
+      const explained = explain(outcomes[state], { number, user, origin: type, commit, to, service });
       return { ...once('stack', stack, explained, at, state === 'written' ? 'deployment' : 'failed_deployment'), stack };
     });
 }

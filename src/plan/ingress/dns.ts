@@ -1,14 +1,15 @@
 // Decides whether the addresses of a host name lead to the cluster. Pure.
 // Guarantees: names no private address outside the cluster. A name that has only such addresses looks like one that does not exist.
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
+import { isLocalName } from '#model/ingress/local-names.ts';
 
 /** What the DNS says about a host name. */
 export interface DomainCheck {
   /**
-   * `cluster`: all of its addresses are those of ingress nodes. `elsewhere`: it has others too, or a public one that may be a load balancer.
-   * `missing`: it has neither kind. `local`: ingress nodes announce it by mDNS. `unknown`: the DNS has failed.
+   * `cluster`: all of its addresses are those of ingress nodes, and public. `private`: the same, but one is private. `elsewhere`: it has
+   * others too, or a public one that may be a load balancer. `missing`: it has neither kind. `unknown`: the DNS has failed, or was not asked.
    */
-  state: 'cluster' | 'elsewhere' | 'missing' | 'local' | 'unknown';
+  state: 'cluster' | 'private' | 'elsewhere' | 'missing' | 'unknown';
   /** What was found, and what to do. */
   message: string;
 }
@@ -21,6 +22,11 @@ const isPublic = (address: string): boolean => addressKindOf(address) === 'unica
 /** Compares the addresses of a name with `own`, those of the ingress nodes. `found`: undefined if the DNS has failed. */
 export function compareAddresses(host: string, found: readonly string[] | undefined, own: readonly string[]): DomainCheck {
   if (own.length === 0) return { state: 'unknown', message: `no node has the role ingress, so none serves ${host}` };
+  if (isLocalName(host))
+    return {
+      state: 'unknown',
+      message: `${host} was not checked: a name in .local needs no DNS record. To test it, open it on the local network of an ingress node`,
+    };
   if (!found)
     return { state: 'unknown', message: `could not look up ${host}: the DNS server has failed or timed out. Check it again later` };
   const normalized = (all: readonly string[]): string[] => [...new Set(all.flatMap((one) => normalizedIp(one) ?? []))];
@@ -37,6 +43,12 @@ export function compareAddresses(host: string, found: readonly string[] | undefi
     };
   if (inside.length > 0 && outside.length > 0)
     return { state: 'elsewhere', message: `${host} resolves to an ingress node, but also to another address. Remove that DNS record` };
+  const hidden = inside.filter((one) => !isPublic(one)).join(', ');
+  if (hidden !== '')
+    return {
+      state: 'private',
+      message: `${host} resolves to ${hidden}, a private address of an ingress node. Clients on the internet and a public CA can't reach it there`,
+    };
   if (inside.length > 0) return { state: 'cluster', message: `${host} resolves to ${inside.join(', ')}` };
   return {
     state: 'missing',

@@ -45,7 +45,7 @@ export function revisionsAfter(record: Stack, origin: Deployment['origin'], chan
   const isPull = origin.type === 'pull';
   const own = changes.filter(({ base, record: { name } }) => !isPull || !isChangedByUser(record, name, base));
   return {
-    ...(isPull && writtenRevisions(record)),
+    ...((isPull || origin.rolled_back) && writtenRevisions(record)),
     ...Object.fromEntries(own.map((one) => [one.record.name, revisionOrStopped(one.record)])),
   };
 }
@@ -72,11 +72,13 @@ export function backupAfter(record: Stack | undefined, given: Stack['backup']): 
  */
 export function rollbackTarget(deployments: readonly Deployment[]): Deployment | undefined {
   const at = deployments.findIndex(
-    ({ dropped, previous_images: images, services = dropped, version }, index) =>
-      services !== undefined && (images !== undefined || version === undefined || version !== deployments[index + 1]?.version),
+    ({ dropped, origin, previous_images: images, services = dropped, version }, index) =>
+      services !== undefined &&
+      (images !== undefined || version === undefined || (origin.type !== 'overrides' && version !== deployments[index + 1]?.version)),
   );
   if (at < 0) return undefined;
-  return deployments[at]?.origin.type === 'rollback' ? deployments[at] : deployments.slice(at + 1).find(({ state }) => state === 'written');
+  const { rolled_back: service, type } = deployments[at]?.origin ?? {};
+  return type === 'rollback' || service ? deployments[at] : deployments.slice(at + 1).find(({ state }) => state === 'written');
 }
 
 /** Checks whether only variables have changed services since a deployment. */

@@ -87,19 +87,10 @@ export function afterTrouble(
 export const followerOf = (stack: string): string => `git/${stack}`;
 
 /** Returns the source of a stack after a deployment: paused, if the next commit would undo what a user has deployed. */
-export function sourceAfter({ source, stack }: Stack, { created_at: at, created_by: by, origin: { type } }: Deployment): Stack['source'] {
+export function sourceAfter({ source, stack }: Stack, { created_at: at, created_by: by, origin }: Deployment): Stack['source'] {
   const git = source?.git;
-  if (
-    !git ||
-    git.paused ||
-    type === 'commit' ||
-    type === 'variables' ||
-    type === 'overrides' ||
-    type === 'pull' ||
-    by === followerOf(stack)
-  )
-    return source;
-  return { ...source, git: { ...git, paused: { by, at, cause: type } } };
+  if (!git || git.paused || keepsFiles(origin) || origin.type === 'commit' || by === followerOf(stack)) return source;
+  return { ...source, git: { ...git, paused: { by, at, cause: origin.type as NonNullable<GitSource['paused']>['cause'] } } };
 }
 
 /** Explains what keeps a stack from running the latest commit of its ref. */

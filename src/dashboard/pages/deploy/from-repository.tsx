@@ -2,13 +2,16 @@
 import { useState } from 'react';
 import { Link, useSearchParams } from 'wouter';
 import type { RequestError } from '#dashboard/api/client.ts';
+import { noteChanges } from '#dashboard/api/live.ts';
+import { useOwnStack } from '#dashboard/api/person.ts';
 import { useRecords } from '#dashboard/api/queries.ts';
 import type { InputOf, RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
+import { changeOf } from '#dashboard/ui/changes.tsx';
 import { CheckField, CopyField, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
 import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
-import { ctl, Sentence } from '#dashboard/ui/text.tsx';
+import { ctl, flags, QuietButton, Sentence } from '#dashboard/ui/text.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
 import { DeployPage } from './page.tsx';
 
@@ -16,11 +19,12 @@ type Git = NonNullable<RecordOf<'stack'>['source']>['git'];
 type Variables = readonly (readonly [name: string, value: string])[];
 
 export default function FromRepository() {
-  const stack = useSearchParams()[0].get('stack') ?? '';
+  const own = useOwnStack();
+  const stack = useSearchParams()[0].get('stack') ?? own ?? '';
   const stacks = useRecords('stack');
   return (
     <DeployPage from="repository" actions={null}>
-      <Loaded query={stacks}>{(found) => <Form key={stack} name={stack} stacks={found} />}</Loaded>
+      <Loaded query={stacks}>{(found) => <Form key={stack} name={stack} isDefault={stack === own} stacks={found} />}</Loaded>
     </DeployPage>
   );
 }
@@ -31,7 +35,7 @@ function textsOf(stack: string, git: Git) {
   return { stack, url, ref, path, files: files.join(' '), host, service, port: String(port), token: '', fingerprint: '' };
 }
 
-function Form({ name, stacks }: { name: string; stacks: readonly RecordOf<'stack'>[] }) {
+function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; stacks: readonly RecordOf<'stack'>[] }) {
   const gitOf = (stack: string): Git => stacks.find((one) => one.stack === stack)?.source?.git;
   const git = gitOf(name);
   const { values, bind } = useFields(textsOf(name, git));
@@ -59,7 +63,7 @@ function Form({ name, stacks }: { name: string; stacks: readonly RecordOf<'stack
   };
   return (
     <div className="column form">
-      <TextField label="Stack" placeholder="shop" disabled={git !== undefined} {...bind('stack')} />
+      <TextField label="Stack" placeholder="shop" disabled={git !== undefined && !isDefault} {...bind('stack')} />
       <TextField label="Repository" placeholder="https://git.example.org/ada/shop.git" hint="For HTTPS or SSH" {...bind('url')} />
       {isSsh ? (
         <TextField
@@ -124,9 +128,7 @@ function VariableFields({ variables, onChange }: { variables: Variables; onChang
 function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   const [events, setEvents] = useState<StackEvent[]>([]);
   const { stack, url, ref, path, files = [], routes = [], variables = {}, token, fingerprint, prune } = input;
-  const differences = (['url', 'ref', 'path', 'files', 'routes'] as const)
-    .map((field) => ({ path: field, before: git?.[field], after: input[field] }))
-    .filter(({ before, after }) => after !== undefined && JSON.stringify(before) !== JSON.stringify(after));
+  const settings = Object.entries({ url, ref, path, files: input.files, routes: input.routes }).filter(([, value]) => value !== undefined);
   const names = Object.keys(variables);
   const notes = [
     'the cluster deploys the latest commit, and then each new one',
@@ -137,15 +139,7 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   const hosts = routes.map(({ host, port, service }) =>
     [host, service && [service, port].filter(Boolean).join(':')].filter(Boolean).join('='),
   );
-  const options = {
-    '--ref': [ref],
-    '--path': [path],
-    '-f': files,
-    '--host': hosts,
-    '--token-file': [token && '-'],
-    '--host-key': [fingerprint],
-  };
-  const flags = Object.entries(options).flatMap(([flag, all]) => all.flatMap((one) => (one ? [flag, one] : [])));
+  const options = flags({ ref, path, file: files, host: hosts, 'token-file': token && '-', 'host-key': fingerprint, prune });
   return (
     <Action
       label="Deploy"
@@ -154,8 +148,8 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
       operation="connectStack"
       input={input}
       isDisabled={stack === '' || url === ''}
-      changes={[{ subject: `stack/${stack}`, action: git ? 'update' : 'create', differences, notes }]}
-      command={ctl('stack', 'deploy', stack, '--from', url, ...flags, ...(prune ? ['--prune'] : []))}
+      changes={[{ ...changeOf(`stack/${stack}`, git, Object.fromEntries(settings)), notes }]}
+      command={ctl('stack', 'deploy', stack, '--from', url, ...options)}
       showError={explainDenial}
       onOpen={() => setEvents([])}
       onProgress={(event) => setEvents((last) => [...last, event])}
@@ -177,11 +171,14 @@ function explainDenial({ problem: { advice = '', code, detail } }: RequestError)
     code === 'git_denied' && (
       <Notice tone="bad" title={<Sentence text={detail} />}>
         {key ? (
-          <CopyField
-            label="Deploy key"
-            hint="Add it as a read-only key in the settings of the repository, and select Deploy again."
-            text={key}
-          />
+          <>
+            <CopyField
+              label="Deploy key"
+              hint="Add it as a read-only key in the settings of the repository, and select Deploy again."
+              text={key}
+            />
+            <QuietButton onClick={() => noteChanges()}>I have added it: show the services</QuietButton>
+          </>
         ) : (
           <p>Check the URL. A private repository needs a token that may read it.</p>
         )}

@@ -1,5 +1,6 @@
 // One app of a catalogue: what it runs, what it asks for, and its installation.
 import { type ReactNode, useState } from 'react';
+import { useOwnStack } from '#dashboard/api/person.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -14,7 +15,7 @@ type Shown = ResultOf<'showApp'>;
 export default function Install({ template }: { template: string }) {
   const shown = useOperation('showApp', { template }, { watch: ['catalog'], everyMs: Infinity });
   const name = template.replace(/.*\//, '');
-  const { values, bind } = useFields({ stack: name.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-'), host: '' });
+  const { values, bind } = useFields({ stack: useOwnStack() ?? name.toLowerCase().replaceAll(/[^a-z0-9]+/g, '-'), host: '' });
   const [variables, setVariables] = useState<Record<string, string>>({});
   const [seed] = useState(newSeed);
   const [stack, host] = [values.stack.trim(), hostOf(values.host)];

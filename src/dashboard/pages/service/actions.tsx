@@ -1,11 +1,12 @@
 // What a person can do to a service.
 import { useState } from 'react';
-import { Link, useLocation } from 'wouter';
+import { useLocation } from 'wouter';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change, Difference } from '#dashboard/ui/changes.tsx';
+import { CheckField } from '#dashboard/ui/fields.tsx';
 import { Field } from '#dashboard/ui/layout.tsx';
-import { ctl } from '#dashboard/ui/text.tsx';
+import { ctl, flags } from '#dashboard/ui/text.tsx';
 import type { OfService } from './service.ts';
 
 function updateOf(name: string, differences: readonly Difference[], ...notes: string[]): Change[] {
@@ -97,24 +98,29 @@ interface RollBackProps extends OfService {
   onClose?: () => void;
 }
 
-export function RollBack({ service: { name, stack }, to, ...events }: RollBackProps) {
-  const { revision, number = revision, to_return: back } = to;
+export function RollBack({ service: { name, stack }, to: { revision, number }, ...events }: RollBackProps) {
+  const [isAlone, setAlone] = useState(false);
+  // The difference shows the other services that it changes.
+  const [to, scope] = [number ?? revision, isAlone ? 'service' : 'stack'] as const;
   return (
     <Action
       label="Roll back"
-      title={`Roll ${name} back to revision ${number}`}
+      title={`Roll ${name} back to revision ${to}`}
       operation="undoRollout"
-      input={{ service: name, toRevision: revision }}
+      input={{ service: name, toRevision: revision, scope }}
       stack={stack}
-      changes={updateOf(name, back)}
-      command={ctl('rollout', 'undo', name, '--to-revision', number)}
+      command={ctl('rollout', 'undo', name, '--to-revision', to, ...flags({ scope: stack && scope }))}
       {...events}
+      onClose={() => {
+        setAlone(false);
+        events.onClose?.();
+      }}
     >
       {stack !== undefined && (
-        <p className="muted">
-          The next deployment of its stack undoes this. To restore the files and variables too, roll back one of the{' '}
-          <Link href={`/stacks/${stack}/deployments`}>stack's deployments</Link>.
-        </p>
+        <details>
+          <summary>Options</summary>
+          <CheckField label="Leave the stack as it is: its next deployment undoes the rollback" checked={isAlone} onChange={setAlone} />
+        </details>
       )}
     </Action>
   );

@@ -14,10 +14,10 @@ import { type OfService, recordsOf, useStackOf } from './service.ts';
 
 const dnsStates = {
   cluster: ['good', 'DNS points here'],
-  local: ['good', 'Local name'],
+  private: ['warn', 'Private address'],
   elsewhere: ['warn', 'DNS points elsewhere'],
   missing: ['warn', 'No DNS record'],
-  unknown: ['idle', 'DNS unknown'],
+  unknown: ['idle', 'DNS not checked'],
 } as const;
 
 const certificateStates = {

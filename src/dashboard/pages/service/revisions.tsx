@@ -1,42 +1,70 @@
 // The revisions of a service, what each changed, and the way back.
+import { useState } from 'react';
+import { useMay } from '#dashboard/api/person.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
 import { Differences } from '#dashboard/ui/changes.tsx';
-import { Empty, Loaded } from '#dashboard/ui/layout.tsx';
-import { Status, Time } from '#dashboard/ui/text.tsx';
+import { Empty, Failure, Loaded } from '#dashboard/ui/layout.tsx';
+import { QuietButton, Status, Time } from '#dashboard/ui/text.tsx';
 import { RollBack } from './actions.tsx';
 import { type OfService, recordsOf } from './service.ts';
 
+type Revision = ResultOf<'compareRevisions'>[number];
+
 export function Revisions({ service }: OfService) {
-  const { name } = service;
+  const { name, stack } = service;
+  const [showValues, setShowValues] = useState(false);
   const revisions = useOperation('compareRevisions', { service: name }, { watch: recordsOf(name) });
+  // Each read is audited.
+  const reading = { watch: [`revision/${name}`], everyMs: Infinity, enabled: showValues } as const;
+  const values = useOperation('compareRevisions', { service: name, showValues: true }, reading);
+  const withValues = ({ revision }: Revision) => (showValues ? values.data?.find((one) => one.revision === revision) : undefined);
+  const mayRead = useMay('stackVariables', stack) && stack !== undefined;
   return (
     <Loaded query={revisions}>
       {(found) =>
         found.length === 0 ? (
           <Empty title="No revision is recorded yet" />
         ) : (
-          <ol className="card list" aria-label="Revisions">
-            {found.map((one) => (
-              <li key={one.revision}>
-                <div className="row revision">
-                  <strong>Revision {one.number ?? one.revision}</strong>
-                  <span className="muted grow">
-                    <Time at={one.created_at} />
-                  </span>
-                  {one.failed && <Status tone="bad">Failed</Status>}
-                  {one.current && <Status tone={one.failed ? 'idle' : 'good'}>Current</Status>}
-                  {one.to_return.length > 0 && <RollBack service={service} to={one} />}
-                </div>
-                {one.from_previous ? (
-                  <Differences differences={one.from_previous} />
-                ) : (
-                  <p className="muted">The oldest recorded revision</p>
-                )}
-              </li>
-            ))}
-          </ol>
+          <>
+            {mayRead && found.length > 1 && (
+              <div className="row">
+                <QuietButton onClick={() => setShowValues(!showValues)}>{showValues ? 'Hide' : 'Show'} the values</QuietButton>
+              </div>
+            )}
+            {showValues && values.error && <Failure error={values.error} />}
+            <ol className="card list" aria-label="Revisions">
+              {found.map((one) => (
+                <Row key={one.revision} service={service} one={one} changed={(withValues(one) ?? one).from_previous} />
+              ))}
+            </ol>
+          </>
         )
       }
     </Loaded>
+  );
+}
+
+function Row({ service, one, changed }: OfService & { one: Revision; changed: Revision['from_previous'] }) {
+  return (
+    <li aria-label={`Revision ${one.number ?? one.revision}`}>
+      <div className="row revision">
+        <strong>Revision {one.number ?? one.revision}</strong>
+        <span className="muted grow">
+          <Time at={one.created_at} />
+          {one.based_on !== undefined && ` · based on revision ${one.based_on}`}
+          {one.requested_again_at && (
+            <>
+              {' · restored '}
+              <Time at={one.requested_again_at} />
+            </>
+          )}
+        </span>
+        {one.failed && <Status tone="bad">Failed</Status>}
+        {one.current && <Status tone={one.failed ? 'idle' : 'good'}>Current</Status>}
+        {one.to_return.length > 0 && <RollBack service={service} to={one} />}
+      </div>
+      {changed ? <Differences differences={changed} /> : <p className="muted">No previous revision is recorded</p>}
+    </li>
   );
 }

@@ -2,7 +2,6 @@
 import { useState } from 'react';
 import { Link } from 'wouter';
 import { statusOf } from '#dashboard/api/client.ts';
-import { useMay } from '#dashboard/api/person.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { type Problem, Problems, severities } from '#dashboard/pages/subjects.tsx';
@@ -27,15 +26,6 @@ function useFindings(name: string, problem: Problem | undefined) {
   return { problem, error, why: statusOf(error) === 404 ? undefined : why, output, previous };
 }
 
-/** Checks whether the stack keeps the last change of a service, so that its next deployment would undo a rollback of the revision. */
-function useKeptChange(name: string, stack: string | undefined): boolean {
-  const mayRollBack = useMay('rollbackStack', stack);
-  const enabled = stack !== undefined && mayRollBack;
-  const history = useOperation('stackHistory', { stack: stack ?? '' }, { watch: [`stack/${stack}`], enabled });
-  const last = history.data?.find(({ services }) => services?.includes(name));
-  return ['edit', 'variables', 'overrides'].includes(last?.origin.type ?? '');
-}
-
 /** Nothing if nothing blocks it. One quiet line if that is no problem, as in a healthy rollout. */
 export function Why(props: { name: string; service: OfService['service'] | undefined; problem: Problem | undefined }) {
   const { name, service } = props;
@@ -43,7 +33,6 @@ export function Why(props: { name: string; service: OfService['service'] | undef
   // A problem can vanish for a moment while the app restarts, which must not close the dialog.
   const [held, setHeld] = useState<typeof live>();
   const { problem, why, output, previous } = held ?? live;
-  const isKeptByStack = useKeptChange(name, service?.stack) && previous !== undefined;
   const [first] = why?.blocked ?? [];
   if (!why || !first) return problem && live.error ? <Problems problems={[problem]} /> : null;
   // The instances of a service often fail alike. The cause of its worst problem comes first.
@@ -67,13 +56,8 @@ export function Why(props: { name: string; service: OfService['service'] | undef
         </div>
       )}
       <footer className="row">
-        {isKeptByStack ? (
-          <Link className="button primary" href={`/stacks/${service?.stack}/deployments`}>
-            Roll back the stack
-          </Link>
-        ) : (
-          service &&
-          previous && <RollBack service={service} to={previous} onOpen={() => setHeld(live)} onClose={() => setHeld(undefined)} />
+        {service && previous && (
+          <RollBack service={service} to={previous} onOpen={() => setHeld(live)} onClose={() => setHeld(undefined)} />
         )}
         {output && (
           <Link className="button" href={`/services/${name}/logs?instance=${output.instance_id}`}>

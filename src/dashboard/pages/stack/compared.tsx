@@ -1,4 +1,4 @@
-// What has changed in the files and variables between two deployments.
+// What has changed in the files, variables, domains and databases between two deployments.
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Loaded } from '#dashboard/ui/layout.tsx';
 import { printable } from '#dashboard/ui/text.tsx';
@@ -13,7 +13,7 @@ export function Compared(input: { stack: string; from?: number; to: number }) {
     <Loaded query={compared}>
       {({ changes }) => (
         <pre className="output" role="group" aria-label={`Changes of deployment ${input.to}`} tabIndex={0}>
-          {changes.length === 0 && 'The files and variables are the same.'}
+          {changes.length === 0 && 'The files, environment variables, domains and databases are the same.'}
           {changes
             .flatMap(({ action, name, patch = `${name} ${action}\n` }) => printable(patch).split(/(?<=\n)/))
             .map((line, at) => (

@@ -7,7 +7,7 @@ import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded } from '#dashboard/ui/layout.tsx';
-import { ctl, printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { ctl, flags, printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { BuildLog } from './build-log.tsx';
 import { Compared } from './compared.tsx';
 import { PausesCommits } from './pauses-commits.tsx';
@@ -35,20 +35,6 @@ export default function Deployments({ stack, record }: OfStack) {
   );
 }
 
-function describe({ commit = '', directory, machine, subject = '', template, to, type }: Deployment['origin']): string {
-  const id = commit.slice(0, 12);
-  return {
-    files: machine ? `Files of ${machine}:${directory}` : 'Files',
-    edit: `Edit of ${subject}`,
-    variables: `Change of the variable ${subject}`,
-    overrides: subject.replace(/^./, (first) => first.toUpperCase()),
-    pull: 'Newer images',
-    rollback: `Rollback to deployment ${to}`,
-    commit: `Commit ${id}: ${subject}`,
-    template: `Template ${template} at ${id}`,
-  }[type];
-}
-
 interface RowProps extends Omit<OfStack, 'services'> {
   deployment: Deployment;
   later: readonly Deployment[];
@@ -59,7 +45,7 @@ function Row(props: RowProps) {
   const { number, origin, state, services = [], version, built_images: built } = deployment;
   const [shown, setShown] = useState<string>();
   const views = {
-    Changes: version !== undefined && origin.type !== 'overrides',
+    Changes: version !== undefined && origin.type !== 'pull',
     'Build log': origin.type === 'commit' && built !== undefined,
   };
   const isDeployer = useMay('compareDeployments', stack);
@@ -74,7 +60,7 @@ function Row(props: RowProps) {
         {state !== 'written' && <Status tone={tones[state]}>{wordsOf(state)}</Status>}
         {later.length === 0 && <Status tone="idle">Current</Status>}
       </div>
-      <p>{printable(describe(origin))}</p>
+      <p>{printable(deployment.description.replace(/^./, (first) => first.toUpperCase()))}</p>
       <div className="row">
         <span className="muted grow">
           Services: <ServiceLinks names={services.slice(0, mostServices)} />
@@ -97,6 +83,7 @@ function Row(props: RowProps) {
         )}
         {later.length > 0 && version !== undefined && <RollBack {...props} />}
       </div>
+      {origin.type === 'files' && built && <p className="muted">Its images were built on that machine, so the cluster has no build log.</p>}
       {shown === 'Changes' && <Compared stack={stack} to={number} />}
       {shown === 'Build log' && <BuildLog stack={stack} commit={origin.commit ?? ''} />}
     </li>
@@ -113,7 +100,7 @@ function RollBack({ stack, record, deployment: { number: to }, later }: RowProps
       operation="rollbackStack"
       input={{ stack, to, restoreAllEnv, prune, basedOn: later[0]?.number }}
       stack={stack}
-      command={ctl('stack', 'rollback', stack, '--to', to, ...(restoreAllEnv ? ['--restore-all-env'] : []), ...(prune ? ['--prune'] : []))}
+      command={ctl('stack', 'rollback', stack, '--to', to, ...flags({ 'restore-all-env': restoreAllEnv, prune }))}
       // If the files are the same, only the variables can be meant.
       onOpen={() => setRestore(later.every(({ origin }) => origin.type === 'variables' || origin.type === 'overrides'))}
     >

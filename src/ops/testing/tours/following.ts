@@ -18,6 +18,7 @@ export const tour: Tour = async (ops, cluster) => {
   await putBuilder(context, 'n1');
   const commit = git.push(url, { 'compose.yaml': 'services: { web: { image: web } }' });
   assert.equal((await collect(ops.connectStack(context, { stack, url }))).result.commit, commit);
+  assert.equal((await collect(ops.diffRepository(context, { stack, url }))).result.changes[0]?.action, 'create');
   assert.deepEqual((await collect(ops.buildLog(context, { stack }))).events, [{ type: 'build_output', text: 'built' }]);
   await ops.pauseStack(context, { stack });
   const { request } = await ops.resumeStack(context, { stack });

@@ -2,12 +2,14 @@ import assert from 'node:assert/strict';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 const specOf = (image: string) => ({ ports: { http: 80 }, protocol: 'http', run: { image } }) as const;
 
-export const tour: Tour = async (ops, context) => {
+export const tour: Tour = async (ops, cluster) => {
+  const context = { ...cluster, openAgents: new MemoryAgents().openAgents };
   const service = 'web';
   for (const [at, image] of ['app:1', 'app:2'].entries()) {
     const record: Service = { name: service, ...specOf(image) };
@@ -26,6 +28,7 @@ export const tour: Tour = async (ops, context) => {
   );
   assert.equal((await ops.pauseRollout(context, { service })).changed, true);
   assert.equal((await ops.resumeRollout(context, { service })).changed, true);
+  assert.deepEqual((await collect(ops.diffUndo(context, { service }))).result.changes[0]?.differences, image('app:2', 'app:1'));
   assert.equal((await ops.undoRollout(context, { service })).target.number, 1);
   assert.equal((await ops.rolloutHistory(context, { service })).find(({ current }) => current)?.number, 1);
   const { mod_revision: modRevision } = await ops.restartService(context, { service });

@@ -62,7 +62,7 @@ class Scene extends ModelCluster {
   undo(image: string): void {
     const revisions = recordedRevisions(this.tables, 'web');
     const { revision = '' } = revisions.find((one) => one.image_digest === `app@${image}`) ?? {};
-    this.edit({ returned_to: { revision, after_number: Math.max(...revisions.map(({ number = 0 }) => number)) } });
+    this.edit({ returned_to: { revision, after_number: Math.max(...revisions.map(({ number = 0, order = number }) => order)) } });
   }
 }
 

@@ -7,7 +7,7 @@ import { type Explained, explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
-import { isAbandoned, nextNumber, recordedRevisions, revisionsOfSpec } from '#plan/apps/rollouts/requested-revision.ts';
+import { isAbandoned, nextPlace, recordedRevisions, revisionsOfSpec } from '#plan/apps/rollouts/requested-revision.ts';
 import { architecturesIn, imageQuestionOf } from '#plan/apps/rollouts/revision-image.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
@@ -103,7 +103,7 @@ function updateTo(managed: ManagedService, answer: Extract<ImageAnswer, { digest
   const record: ServiceRevision = {
     service: name,
     revision,
-    number: nextNumber(service, recordedRevisions(tables, name)),
+    ...nextPlace(service, recordedRevisions(tables, name)),
     created_at: timestamp(nowMs),
     image_digest: digest,
     ...architecturesIn(answer),

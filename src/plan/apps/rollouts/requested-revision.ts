@@ -4,6 +4,9 @@ import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Condition, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
+/** Returns the place of a revision among the requests of its service: the last requested one has the highest. */
+export const orderOf = ({ number = 0, order = number }: ServiceRevision): number => order;
+
 /** Returns the recorded revisions with the spec whose revision is `base`. */
 export function revisionsOfSpec(revisions: readonly ServiceRevision[], base: string | undefined): ServiceRevision[] {
   return revisions.filter(({ followed, revision }) => (followed?.base ?? revision) === base);
@@ -26,9 +29,8 @@ export function requestedRevision(
     return status.revision;
   const { after_number: after = -1, revision: chosen } = service.returned_to ?? {};
   const rankOf = (one: ServiceRevision): number => {
-    const { number = 0 } = one;
-    if (one.revision === chosen && number <= after) return after + 0.5;
-    return isAbandoned(one) ? -1 : number;
+    if (one.revision === chosen && orderOf(one) <= after) return after + 0.5;
+    return isAbandoned(one) ? -1 : orderOf(one);
   };
   const [newest] = revisionsOfSpec(revisions, base).sort((a, b) => rankOf(b) - rankOf(a));
   return newest?.revision ?? base;
@@ -43,21 +45,26 @@ export function requestedIn(tables: ClusterTables, service: Service, base = revi
   return requestedRevision(service, recordedRevisions(tables, service.name), tables.statuses.get(service.name)?.record, base) ?? base;
 }
 
-/** Returns a number above those of all revisions, and above that of the last `rollout undo`. */
-export function nextNumber(service: Service, revisions: readonly ServiceRevision[]): number {
-  return 1 + Math.max(service.returned_to?.after_number ?? 0, ...revisions.map(({ number = 0 }) => number));
+/** Returns an order above those of all revisions, and above that of the last `rollout undo`. */
+export function nextOrder(service: Service, revisions: readonly ServiceRevision[]): number {
+  return 1 + Math.max(service.returned_to?.after_number ?? 0, ...revisions.map(orderOf));
+}
+
+/** Returns the fields that place a new revision after the recorded ones. */
+export function nextPlace(service: Service, revisions: readonly ServiceRevision[]): Pick<ServiceRevision, 'based_on' | 'number' | 'order'> {
+  const [number, order] = [1 + Math.max(0, ...revisions.map((one) => one.number ?? 0)), nextOrder(service, revisions)];
+  const last = revisions.toSorted((a, b) => orderOf(b) - orderOf(a))[0]?.number;
+  return { number, ...(order !== number && { order }), ...(last !== undefined && last !== number - 1 && { based_on: last }) };
 }
 
 /** Returns the service with the permission for this revision to replace all instances. */
 export function withPromotion(service: Service, revision: string, revisions: readonly ServiceRevision[]): Service {
-  return { ...service, promoted: { revision, after_number: nextNumber(service, revisions) - 1 } };
+  return { ...service, promoted: { revision, after_number: nextOrder(service, revisions) - 1 } };
 }
 
 /** Checks whether a revision is promoted. That holds until the service requests another: if it returns later, it gets canaries again. */
 export function isPromoted({ promoted }: Service, revision: string, revisions: readonly ServiceRevision[]): boolean {
-  return (
-    promoted?.revision === revision && revisions.every((one) => one.revision === revision || (one.number ?? 0) <= promoted.after_number)
-  );
+  return promoted?.revision === revision && revisions.every((one) => one.revision === revision || orderOf(one) <= promoted.after_number);
 }
 
 /** Returns the condition of a failed update that may have changed data. Its advice replaces the usual one: an undo would harm. */

@@ -17,7 +17,7 @@ const digests = (cluster: ModelCluster, service = 'web'): (string | undefined)[]
 
 function revisionOf(cluster: ModelCluster): ServiceRevision {
   const all = [...(cluster.tables.revisions.get('web')?.values() ?? [])].map(({ record }) => record);
-  return all.sort((a, b) => (b.number ?? 0) - (a.number ?? 0))[0] ?? assert.fail('no revision');
+  return all.sort((a, b) => (b.order ?? b.number ?? 0) - (a.order ?? a.number ?? 0))[0] ?? assert.fail('no revision');
 }
 
 test('all instances of a revision run the digest that its tag had at first; another revision asks again', () => {

@@ -12,7 +12,7 @@ import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { chooseLogin, loginIn } from '#plan/secrets/registry-logins.ts';
 import { isImageId, isTagged, pinnedDigestOf, registryHostOf } from '#plan/images/reference.ts';
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
-import { isAbandoned, recordedRevisions } from './requested-revision.ts';
+import { isAbandoned, orderOf, recordedRevisions } from './requested-revision.ts';
 import { sameJson } from '#model/core/json.ts';
 import { hasBuildFor } from '#plan/images/sources.ts';
 
@@ -47,7 +47,7 @@ function earlierBuildOf(tables: ClusterTables, { name, restart, run = {}, stack 
     (run.pinned_image !== undefined || (spec.restart ?? 0) === (restart ?? 0));
   const [same] = recordedRevisions(tables, name)
     .filter((one) => isSame(one) && hasBuildFor(tables, one, stack))
-    .sort((a, b) => (b.number ?? 0) - (a.number ?? 0));
+    .sort((a, b) => orderOf(b) - orderOf(a));
   const { built_for, built_image, built_on, image_architectures } = same ?? {};
   return {
     ...(built_for && { built_for }),
@@ -102,7 +102,7 @@ function pinOf(tables: ClusterTables, service: Service): string | undefined {
   if (pinned === undefined && (stack === undefined || !holdsDatabase(service))) return undefined;
   const [last] = recordedRevisions(tables, name)
     .filter((one) => !isAbandoned(one))
-    .sort((a, b) => (b.number ?? 0) - (a.number ?? 0));
+    .sort((a, b) => orderOf(b) - orderOf(a));
   if (pinned === undefined) return last?.spec.run.image === run.image && last?.spec.restart === restart ? last?.image_digest : undefined;
   return last && pinnedDigestOf(last.spec.run) === pinned && last.image_digest !== pinned ? undefined : pinned;
 }

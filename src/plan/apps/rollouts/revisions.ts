@@ -1,5 +1,5 @@
 // Records the revisions of a service, for rollbacks and for new instances of a previous revision.
-// Guarantees: a revision in use is never deleted; the last requested revision has the highest number.
+// Guarantees: a revision in use is never deleted; a revision keeps its number, and the last requested one has the highest order.
 import type { Entry } from '#model/store/entry.ts';
 import type { Service, ServiceRevision } from '#model/core/generated.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
@@ -8,27 +8,28 @@ import { revisionSpecOf } from './spec.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ServiceParts } from '#plan/apps/instances/instance-views.ts';
-import { nextNumber } from './requested-revision.ts';
+import { nextOrder, nextPlace, orderOf } from './requested-revision.ts';
 import type { RevisionImage } from './revision-image.ts';
 import type { RolloutDecision } from './rollout.ts';
 
-/** Updates the number of a revision, whether it failed, and the versions of secrets that change without a rollout. */
+/** Updates the order of a revision, whether it failed, and the versions of secrets that change without a rollout. */
 function updateRevision(
   context: PlanContext,
   recorded: Entry<ServiceRevision>,
-  { failed, number, service }: { failed: boolean; number: number; service: Service },
+  { failed, order, service }: { failed: boolean; order: number; service: Service },
 ): void {
   const { failed: wasFailed, ...rest } = recorded.record;
-  const renumbered = number !== rest.number;
+  const isRequestedAgain = order > orderOf(rest);
   const run = withVersionsOf(rest.spec.run, service.run);
   const isSameResult = (wasFailed ?? false) === failed;
-  if (!renumbered && isSameResult && run === rest.spec.run) return;
-  const next: ServiceRevision = { ...rest, number, spec: { ...rest.spec, run }, ...(failed && { failed }) };
+  if (!isRequestedAgain && isSameResult && run === rest.spec.run) return;
+  const request = isRequestedAgain && { order, requested_again_at: timestamp(context.snapshot.nowMs) };
+  const next: ServiceRevision = { ...rest, ...request, spec: { ...rest.spec, run }, ...(failed && { failed }) };
   // The backup and the previous revision belong to its first rollout.
-  if (renumbered && rest.followed) next.followed = { base: rest.followed.base, ...(rest.followed.has_data && { has_data: true }) };
+  if (isRequestedAgain && rest.followed) next.followed = { base: rest.followed.base, ...(rest.followed.has_data && { has_data: true }) };
   const result = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
   const why = isSameResult ? 'a secret has another version' : result;
-  planAction(context, 'revision_record', recorded.key, renumbered ? 'the service asks for it again' : why, [replace(recorded, next)]);
+  planAction(context, 'revision_record', recorded.key, isRequestedAgain ? 'the service asks for it again' : why, [replace(recorded, next)]);
 }
 
 const keptRevisions = 10;
@@ -55,19 +56,14 @@ export function recordRevisions(recording: Recording): void {
   const recorded = known?.get(revision);
   const failed = rollout.state === 'failed' || rollout.state === 'rolled_back';
   const spec = revisionSpecOf(entry.record);
-  const others = [...(known?.values() ?? [])].filter((other) => other !== recorded);
-  const next = nextNumber(
-    service,
-    others.map(({ record }) => record),
-  );
-  const number = Math.max(recorded?.record.number ?? 0, next);
+  const others = [...(known?.values() ?? [])].flatMap((other) => (other === recorded ? [] : other.record));
   if (!recorded && spec && image && !context.snapshot.tables.invalid.has(key)) {
     const created_at = timestamp(context.snapshot.nowMs);
-    const record: ServiceRevision = { service: service.name, revision, number, created_at, ...image, spec };
+    const record: ServiceRevision = { service: service.name, revision, ...nextPlace(service, others), created_at, ...image, spec };
     // Its record was deleted by hand.
     if (revision !== base) record.followed = { base, has_data: true };
     planAction(context, 'revision_record', key, 'the service asks for this revision', [{ key, record, expect: 0 }]);
-  } else if (recorded) updateRevision(context, recorded, { failed, number, service });
+  } else if (recorded) updateRevision(context, recorded, { failed, order: nextOrder(service, others), service });
   markAborted(recording);
   const isUsed = (of: string): boolean =>
     of === revision || of === rollout.from_revision || parts.instances.some((view) => view.record.revision === of);
@@ -88,7 +84,7 @@ export function deleteOldRevisions(context: PlanContext, service: string, isUsed
   const known = context.snapshot.tables.revisions.get(service);
   if (!known || known.size <= keptRevisions) return;
   const idle = [...known.values()].filter(({ record }) => !isUsed(record.revision));
-  idle.sort((a, b) => (a.record.number ?? 0) - (b.record.number ?? 0) || a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
+  idle.sort((a, b) => orderOf(a.record) - orderOf(b.record) || a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
   for (const old of idle.slice(0, known.size - keptRevisions))
     planAction(context, 'revision_delete', old.key, 'it is unused, and newer revisions are kept', [remove(old)]);
 }

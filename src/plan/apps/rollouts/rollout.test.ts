@@ -124,7 +124,7 @@ test('a higher restart counter replaces every instance within the limits; undo r
   assert.equal(cluster.status('web')?.revision, first);
 });
 
-test('revisions are numbered in the order of requests; a repeated one is the newest; the oldest are deleted', () => {
+test('a revision keeps its number after a rollback, numbers have no gap, and those that were requested longest ago are deleted', () => {
   const cluster = clusterOf(3);
   for (let version = 1; version <= 4; version++) {
     cluster.put('service', web(`app:${version}`));
@@ -138,14 +138,21 @@ test('revisions are numbered in the order of requests; a repeated one is the new
       .sort(([a = 0], [b = 0]) => a - b);
   assert.deepEqual(numbered(), [
     [1, 'app:1'],
+    [2, 'app:2'],
     [3, 'app:3'],
     [4, 'app:4'],
-    [5, 'app:2'],
   ]);
   for (let version = 5; version <= 12; version++) {
     cluster.put('service', web(`app:${version}`));
     cluster.settle();
   }
+  const recordOf = (image: string) =>
+    [...(cluster.tables.revisions.get('web')?.values() ?? [])].find(({ record }) => record.spec.run.image === image)?.record;
+  assert.partialDeepStrictEqual(recordOf('app:5'), { number: 5, based_on: 2 });
+  assert.deepEqual(
+    ['app:2', 'app:4'].map((image) => recordOf(image)?.requested_again_at !== undefined),
+    [true, false],
+  );
   const images = numbered().map(([, image]) => image);
   assert.equal(images.length, 10);
   assert.ok(images.includes('app:2') && !images.includes('app:1') && !images.includes('app:3'), images.join());

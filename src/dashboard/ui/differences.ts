@@ -1,0 +1,92 @@
+// Words the differences between two records for users.
+// Guarantees: no row has a fingerprint, the version of a secret, or the digest of an image.
+
+/** One field that differs. An absent side is an addition or a removal. */
+export interface Difference {
+  path: string;
+  before?: unknown;
+  after?: unknown;
+}
+
+/** `words` replaces values that are secret, or mean nothing to a reader. */
+export interface Row {
+  label: string;
+  before?: string | undefined;
+  after?: string | undefined;
+  words?: string;
+}
+
+const isNested = (value: unknown): value is Record<string, unknown> | undefined => value === undefined || typeof value === 'object';
+const verbOf = ({ after, before }: Omit<Difference, 'path'>): string =>
+  before === undefined ? 'added' : after === undefined ? 'removed' : 'changed';
+
+/** Splits the parts of a record that have environment variables and secrets into their fields. */
+function split(difference: Difference): Difference[] {
+  const { after, before, path } = difference;
+  if (!/^\$(\.run(\.env|\.secrets(\[\d+\](\.variables)?)?)?)?$/.test(path) || !isNested(before) || !isNested(after)) return [difference];
+  return Object.keys({ ...before, ...after }).flatMap((key) => {
+    const one = { path: path.endsWith('.secrets') ? `${path}[${key}]` : `${path}.${key}`, before: before?.[key], after: after?.[key] };
+    return JSON.stringify(one.before) === JSON.stringify(one.after) ? [] : split(one);
+  });
+}
+
+function textOf(value: unknown): string | undefined {
+  return value === undefined || (typeof value === 'string' && value !== '') ? value : JSON.stringify(value);
+}
+
+const withoutHashes = (value: unknown): string | undefined =>
+  textOf(value)
+    ?.replaceAll(/@sha256:[0-9a-f]{64}/g, '')
+    .replaceAll(/\.sha-[0-9a-f]{16,}/g, '')
+    .replaceAll(/sha256:[0-9a-f]{64}/g, 'a built image')
+    .replaceAll(/(?<=^|")[0-9a-f]{16,}(?="|$)/g, '…');
+
+function fieldRow(difference: Difference): Row {
+  const label = difference.path.replace(/^\$\.?/, '').replace(/^run\.pinned_image$/, 'image of the tag') || 'record';
+  const [before, after] = [withoutHashes(difference.before), withoutHashes(difference.after)];
+  return before === after || (before ?? after) === '…' ? { label, words: verbOf(difference) } : { label, before, after };
+}
+
+/** Returns the rows for one entry of `run.secrets`. `fields`: by their path in it, without its environment variables. */
+function secretRows(fields: ReadonlyMap<string, Difference>, hasVariables: boolean): Row[] {
+  const named = (side: 'before' | 'after'): string | undefined => {
+    const [name, place] = [fields.get('name')?.[side], (fields.get('env') ?? fields.get('target'))?.[side]].map(textOf);
+    return name?.startsWith('compose.env.') ? undefined : name && place ? `${name} as ${place}` : name;
+  };
+  if (fields.has('name')) return [{ label: 'secret', before: named('before'), after: named('after') }];
+  return [...fields].flatMap(([field, one]) => {
+    if (field !== 'version') return fieldRow({ ...one, path: `${field} of a secret` });
+    return hasVariables ? [] : { label: 'value of a secret', words: 'changed' };
+  });
+}
+
+/** Returns the rows for the differences of one record: first its environment variables. */
+export function rowsOf(differences: readonly Difference[]): Row[] {
+  const variables = new Map<string, Row>();
+  const entries = new Map<string, { fields: Map<string, Difference>; hasVariables: boolean }>();
+  const others: Row[] = [];
+  const all = differences.flatMap(split);
+  const hasImage = all.some(({ path }) => path === '$.run.image');
+  for (const one of all.filter(({ path }) => !hasImage || path !== '$.run.pinned_image')) {
+    const [, at, field = ''] = /^\$\.run\.secrets\[(\d+)\]\.(.+)/.exec(one.path) ?? [];
+    const [, name] = /^\$\.run\.(?:env|secrets\[\d+\]\.variables)(?:\.|\[")(.+?)(?:"\])?$/.exec(one.path) ?? [];
+    const label = `environment variable ${name}`;
+    if (at !== undefined) {
+      const entry = entries.get(at) ?? { fields: new Map<string, Difference>(), hasVariables: false };
+      entries.set(at, entry);
+      if (name === undefined) entry.fields.set(field, one);
+      else entry.hasVariables = true;
+      if (name !== undefined && !variables.has(name)) variables.set(name, { label, words: `${verbOf(one)}; the value is hidden` });
+    } else if (name === undefined) others.push(fieldRow(one));
+    else variables.set(name, { label, before: textOf(one.before), after: textOf(one.after) });
+  }
+  const secrets = [...entries.values()].flatMap(({ fields, hasVariables }) => secretRows(fields, hasVariables));
+  // An entry that has only moved in the list is no change.
+  const unlessIn = (side: 'before' | 'after', text: string | undefined) => (secrets.some((one) => one[side] === text) ? undefined : text);
+  const changed = secrets.flatMap((one): Row[] => {
+    if (one.label !== 'secret') return [one];
+    const [before, after] = [unlessIn('after', one.before), unlessIn('before', one.after)];
+    return (before ?? after) ? [{ ...one, before, after }] : [];
+  });
+  return [...variables.values(), ...changed, ...others];
+}

@@ -1,0 +1,43 @@
+// Gives a difference the values of encrypted environment variables, of which a record has only fingerprints.
+// Guarantees: reads with the user's own rights, and each read is audited. Returns no value that looks like a password.
+import { asPhotonError } from '#model/core/errors.ts';
+import type { Run } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
+import { decodeVariables, type SecretContent, secretScopeOf, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { type Difference, differences, isPasswordName, withoutUrlPasswords } from '#ops/store/differences.ts';
+
+const encryptedIn = (run: Run | undefined) => run?.secrets?.find(({ variables }) => variables);
+
+/**
+ * Returns a function that compares the encrypted environment variables of two specs as if they were in `run.env`. It returns nothing if
+ * the user can't read one side. `planned`: versions that are not stored yet.
+ */
+export function changedValues(
+  context: SecretsContext,
+  stack: string | undefined,
+  planned: readonly (SecretContent & SecretVersionId)[] = [],
+) {
+  const scope = secretScopeOf(stack);
+  const known = new Map(planned.map(({ name, value, version }) => [`${name} ${version}`, decodeVariables(value)]));
+  async function read(run: Run | undefined, names: readonly string[]): Promise<Record<string, string> | undefined> {
+    const { name, variables = {}, version } = encryptedIn(run) ?? {};
+    const listed = names.filter((one) => Object.hasOwn(variables, one));
+    if (name === undefined || listed.length === 0) return {};
+    const key = `${name} ${version}`;
+    if (!known.has(key)) {
+      const found = await withSecrets(context, (secrets) => secrets.read({ scope, name }, version)).catch((thrown: unknown) => {
+        if (!['api_denied', 'store_denied', 'not_found'].includes(asPhotonError(thrown).code)) throw thrown;
+      });
+      known.set(key, found ? decodeVariables(found.value) : undefined);
+    }
+    const values = known.get(key);
+    return values && Object.fromEntries(listed.map((one) => [one, withoutUrlPasswords(values.get(one) ?? '')]));
+  }
+  return async (before: Run | undefined, after: Run | undefined): Promise<Difference[]> => {
+    const [had = {}, has = {}] = [before, after].map((run) => encryptedIn(run)?.variables);
+    const names = Object.keys({ ...had, ...has }).filter((one) => ownField(had, one) !== ownField(has, one) && !isPasswordName(one));
+    const [from, to] = [await read(before, names), await read(after, names)];
+    return from && to ? differences(from, to, '$.run.env') : [];
+  };
+}

@@ -1,0 +1,93 @@
+// Checks what the cluster adds to the services of a stack. Any deployer of the stack may have written it. Pure.
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
+import { requestedDatabasesOf } from '#model/databases/requests.ts';
+import { isServiceVariable } from '#model/stacks/rules.ts';
+import { jobNameOf } from '#plan/databases/records.ts';
+import { hostAccessOf } from '#plan/grants/host-access.ts';
+
+export type Overrides = NonNullable<Stack['overrides']>;
+
+/** Returns what the cluster adds to one service. */
+export const overridesOf = (overrides: Overrides | undefined, service: string) =>
+  (ownField(overrides ?? {}, service) ?? {}) as ServiceOverrides;
+
+/** Returns the overrides with others for one service, and without empty entries. */
+export function overridesWith(
+  overrides: Overrides | undefined,
+  service: string,
+  { databases = [], routes = [] }: ServiceOverrides,
+): Overrides {
+  const own = { ...(routes.length > 0 && { routes }), ...(databases.length > 0 && { databases }) };
+  return Object.fromEntries(Object.entries({ ...overrides, [service]: own }).filter(([, one]) => Object.keys(one).length > 0));
+}
+
+/** Returns by name what the overrides add to these services: the new jobs of their databases, and services with only their routes. */
+export function addedByOverrides(
+  overrides: Overrides,
+  services: readonly Service[],
+  isNew: (name: string) => boolean,
+): Map<string, Service> {
+  const jobs = services.flatMap((service) =>
+    requestedDatabasesOf({ ...service, databases: overridesOf(overrides, service.name).databases ?? [] }).map(jobNameOf),
+  );
+  const added = services.flatMap((service) => {
+    const { name, routes: all = [] } = service;
+    if (jobs.includes(name)) return isNew(name) ? service : [];
+    const routes = all.filter(({ host }) => overridesOf(overrides, name).routes?.some((one) => one.host === host));
+    return routes.length > 0 ? ({ name, stack: service.stack, routes } as Service) : [];
+  });
+  return new Map(added.map((one) => [one.name, one]));
+}
+
+/** Checks whether the overrides give a database to a service with host access. A deployer can choose its variable, and the value. */
+export function hasAddedDatabase(overrides: Overrides, desired: readonly Service[]): boolean {
+  return desired.some((one) => overridesOf(overrides, one.name).databases && hostAccessOf(one.run ?? {}).length > 0);
+}
+
+/** Returns a warning for each of these hosts that lacks the access rules of another route. */
+export function openHostWarnings({ routes = [] }: Service, hosts: readonly string[]): string[] {
+  const guarded = routes.filter((route) => route.basic_auth ?? route.forward_auth ?? route.allow);
+  const [first] = guarded;
+  const open = hosts.filter((host) => first && !guarded.some((one) => one.host === host && (one.path ?? '/') === '/'));
+  return open.map((host) => `${host} is open to every client: it lacks the access rules of ${first?.host}${first?.path ?? ''}`);
+}
+
+/** The services of a stack before a deployment, and those of its files. */
+interface Services {
+  present: readonly Service[];
+  desired: readonly Service[];
+  inactive: readonly string[];
+}
+
+/**
+ * Returns warnings of open hosts, and of what was given to a service that the files lack. `variables`: the names of those of the cluster.
+ * Throws `invalid_argument` if a service with a database seems to be renamed, except in a rollback.
+ */
+export function overrideWarnings(
+  { isRollback, overrides, variables }: { isRollback: boolean; overrides: Overrides; variables: readonly string[] },
+  { desired, inactive, present }: Services,
+): string[] {
+  const isIn = (services: readonly Service[], name: string): boolean => services.some((one) => one.name === name);
+  const isMissing = (name: string): boolean => !isIn(desired, name) && !inactive.includes(name);
+  const added = desired.find(({ name }) => !isIn(present, name));
+  const ofOverrides = Object.entries(overrides).flatMap(([name, { databases = [], routes = [] }]) => {
+    const [service, hosts] = [desired.find((one) => one.name === name), routes.map(({ host }) => host)];
+    if (!isMissing(name)) return service ? openHostWarnings(service, hosts) : [];
+    const [database] = databases;
+    const detach = database && `photoncloud-ctl db detach ${name} --env ${database.env}`;
+    if (database && added && isIn(present, name) && !isRollback)
+      throw new PhotonError(
+        'invalid_argument',
+        `the files no longer have ${name}, and ${added.name} would start without its database; nothing was written`,
+        {
+          next: `Keep the name of the service. Or detach the database, and attach it to the new service under the same name: ${detach}`,
+        },
+      );
+    const message = `The files do not have ${name}, so no service gets its ${[...hosts, ...databases.map(({ env }) => env)].join(', ')}`;
+    return `${message}. To remove that: ${detach ?? `photoncloud-ctl domain remove ${name} ${hosts[0]}`}`;
+  });
+  const unused = variables.filter((one) => isServiceVariable(one) && isMissing(one.replace(/:.*/, '')));
+  return [...ofOverrides, ...unused.map((name) => `The files do not have the service of the variable ${name}, so none gets it`)];
+}

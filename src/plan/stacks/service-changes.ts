@@ -1,0 +1,131 @@
+// Decides what a change of environment variables, domains and databases makes of one service. Pure.
+// Guarantees: no message has the value of an environment variable.
+import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
+import { requestedDatabasesOf, shortNameOf, urlSecretOf } from '#model/databases/requests.ts';
+import { isServiceVariable, serviceVariable } from '#model/stacks/rules.ts';
+import { isOfDatabase, jobNameOf } from '#plan/databases/records.ts';
+
+type Route = NonNullable<Service['routes']>[number];
+
+/** What changes. Null removes an entry. */
+export interface Changes {
+  variables?: Record<string, string | null> | undefined;
+  /** By host name. Default of `port`: that of the service's other domains, or its main one. */
+  domains?: Record<string, { port?: number | undefined } | null> | undefined;
+  /** By the environment variable that gets the URL. */
+  databases?: Record<string, { server: string; name?: string | undefined } | null> | undefined;
+}
+
+export type AllChanges = { [Field in keyof Changes]-?: NonNullable<Changes[Field]> };
+
+const removedIn = (changes: Readonly<Record<string, unknown>>): string[] => Object.keys(changes).filter((key) => changes[key] === null);
+const isRoot = ({ path = '/' }: Route): boolean => path === '/';
+
+/** Returns the jobs of the databases that the changes add. */
+export function chosenJobs(service: Service, { databases }: AllChanges): string[] {
+  return requestedDatabasesOf(service).flatMap((one) => (ownField(databases, one.env) ? jobNameOf(one) : []));
+}
+
+/** Returns the error for a change that can't be made. */
+export function refusal({ name }: Pick<Service, 'name'>, problem: string, next?: string): PhotonError {
+  return new PhotonError('invalid_argument', `${problem}; nothing was written`, { where: `service/${name}`, next });
+}
+
+/** Throws `invalid_argument` if a service can't get the changes. */
+export function checkChanges(service: Service, { databases, domains, variables }: AllChanges): void {
+  const { name, routes = [], run } = service;
+  if (isOfDatabase(service)) throw refusal(service, 'it belongs to a managed database');
+  if (!run && Object.keys({ ...variables, ...databases }).length > 0) throw refusal(service, 'it has no run, so no environment variables');
+  if (!Object.keys(variables).every((one) => isServiceVariable(serviceVariable(name, one))))
+    throw refusal(service, 'the name of an environment variable has only letters, digits, underscores, dots and hyphens');
+  for (const { env = '', name: secret } of run?.secrets ?? [])
+    if (typeof ownField(variables, env) === 'string' && ownField(databases, env) !== null)
+      throw refusal(service, `${env} comes from the secret ${secret}`, 'Change that secret, or take the database from the service');
+  for (const { env, name: present, server } of requestedDatabasesOf(service)) {
+    const asked = ownField(databases, env) as AllChanges['databases'][string];
+    if (asked && (asked.server !== server || (asked.name ?? shortNameOf(service)) !== present))
+      throw refusal(
+        service,
+        `${env} has the database ${present} on ${server}, which the app would lose`,
+        `Choose another environment variable, or first detach it: photoncloud-ctl db detach ${name} --env ${env}`,
+      );
+  }
+  for (const [host, domain] of Object.entries(domains)) {
+    if (domain && service.kind === 'job') throw refusal(service, 'a job has no domains');
+    if (domain && routes.some((route) => route.host === host && isRoot(route))) throw refusal(service, `it has the domain ${host} already`);
+  }
+}
+
+/** Returns the routes and databases of a record, or of its overrides, after the changes. */
+export function changedLists(
+  service: Service | undefined,
+  before: Pick<Service, 'databases' | 'routes'>,
+  { databases, domains }: AllChanges,
+) {
+  const first = service?.routes?.find((route) => route.host !== undefined && isRoot(route));
+  const usual = before.routes?.find(({ host }) => host === first?.host);
+  const main = service?.ports[service.protocol];
+  const lists = {
+    routes: [
+      ...(before.routes ?? []).filter(({ host = '' }) => ownField(domains, host) !== null),
+      ...Object.entries(domains).flatMap(([host, one]) => {
+        const port = one?.port ?? usual?.port;
+        // In a record, a route names only an extra port.
+        return one ? { host, ...(port !== undefined && (before !== service || port !== main) && { port }) } : [];
+      }),
+    ],
+    databases: [
+      ...(before.databases ?? []).filter(({ env }) => !Object.hasOwn(databases, env)),
+      ...Object.entries(databases).flatMap(([env, one]) => (one ? { server: one.server, env, ...(one.name && { name: one.name }) } : [])),
+    ],
+  };
+  return Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0)) as Partial<typeof lists>;
+}
+
+/** Returns the first entry that the changes remove, but that is not there. */
+export function firstMissing(
+  { databases = [], routes = [] }: Pick<Service, 'databases' | 'routes'>,
+  names: readonly string[],
+  changes: AllChanges,
+) {
+  const missing = (what: string, removed: Readonly<Record<string, unknown>>, present: readonly unknown[]): string[] =>
+    removedIn(removed).flatMap((key) => (present.includes(key) ? [] : `the ${what} ${key}`));
+  return [
+    ...missing('variable', changes.variables, names),
+    ...missing(
+      'domain',
+      changes.domains,
+      routes.map(({ host }) => host),
+    ),
+    ...missing(
+      'database of',
+      changes.databases,
+      databases.map(({ env }) => env),
+    ),
+  ][0];
+}
+
+/** Returns the record of a service without compose files after the changes. Throws `invalid_argument`. */
+export function changedRecord(service: Service, changes: AllChanges): Service {
+  const { after = [], databases: _databases, routes: _routes, run, ...others } = service;
+  const missing = firstMissing(service, Object.keys(run?.env ?? {}), changes);
+  if (missing !== undefined) throw refusal(service, `it does not have ${missing}`);
+  const { env, secrets, ...rest } = run ?? {};
+  // `planDatabases` adds these again for the databases that stay.
+  const requests = requestedDatabasesOf(service).filter((one) => Object.hasOwn(changes.databases, one.env));
+  const uses = secrets?.filter((use) => !requests.some((one) => one.env === use.env && urlSecretOf(one).name === use.name)) ?? [];
+  const jobs = after.filter((job) => !requests.some((one) => jobNameOf(one) === job));
+  const values = Object.entries({ ...env, ...changes.variables }).filter(
+    (one): one is [string, string] => one[1] !== null && !ownField(changes.databases, one[0]),
+  );
+  return {
+    ...others,
+    ...changedLists(service, service, changes),
+    ...(jobs.length > 0 && { after: jobs }),
+    ...(run && {
+      run: { ...rest, ...(values.length > 0 && { env: Object.fromEntries(values) }), ...(uses.length > 0 && { secrets: uses }) },
+    }),
+  };
+}

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { SMTPServer } from 'smtp-server';
 import type { AlertChannel } from '#model/core/generated.ts';
-import type { Alert } from '#plan/explain/problems/alerts.ts';
+import { type Alert, testAlert } from '#plan/explain/problems/alerts.ts';
 import { sendAlert } from './send.ts';
 
 const message = '<!channel> <https://evil.example|log in> @everyone [a](b) & 😀';
@@ -87,4 +87,19 @@ test('a mail server gets the alert after a login, and no password without TLS un
   // This address reaches the same server, but is no loopback address.
   assert.match((await send('email', `smtp://anna:leaked@0.0.0.0:${port}`)) ?? '', /ETLS/);
   assert.deepEqual(passwords, ['p@ss', 'wrong']);
+});
+
+test('a refused recipient fails a test, but not an alert that another one has got', async (t) => {
+  const server = new SMTPServer({
+    disabledCommands: ['STARTTLS', 'AUTH'],
+    disableReverseLookup: true,
+    onRcptTo: ({ address }, _session, done) => done(address.startsWith('anna') ? null : new Error('no such user')),
+    onData: (stream, _session, done) => void stream.resume().on('end', done),
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => new Promise<void>((resolve) => server.close(resolve)));
+  const url = `smtp://127.0.0.1:${(server.server.address() as AddressInfo).port}`;
+  const channel = { name: 'ops', format: 'email' as const, from: 'cluster@example.org', to: ['anna@example.org', 'typo@example.org'] };
+  const answers = [alert, testAlert('abc123', 0)].map((one) => sendAlert({ clusterId: 'demo', channel, url, alert: one }));
+  assert.deepEqual(await Promise.all(answers), [undefined, 'it refused 1 recipient']);
 });

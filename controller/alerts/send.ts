@@ -3,8 +3,9 @@
 // nothing of the URL or of the receiver's answer, which may repeat the URL.
 import { urlToHttpOptions } from 'node:url';
 import { isLocalHost } from '#model/core/address.ts';
+import { count } from '#model/core/count.ts';
 import type { AlertChannel } from '#model/core/generated.ts';
-import { alertText, alertTitle, webhookRequest } from '#plan/explain/problems/alert-texts.ts';
+import { alertText, alertTitle, isTest, webhookRequest } from '#plan/explain/problems/alert-texts.ts';
 import type { Alert } from '#plan/explain/problems/alerts.ts';
 import { openResponse } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -13,7 +14,7 @@ import { agentFor, knownCas } from '#registry/client.ts';
 
 export interface Delivery {
   clusterId: string;
-  channel: AlertChannel;
+  channel: Pick<AlertChannel, 'format' | 'from' | 'name' | 'to'>;
   url: string;
   alert: Alert;
 }
@@ -64,7 +65,7 @@ async function mail(url: URL, { alert, channel, clusterId }: Delivery): Promise<
     messageId: `<${alert.id}@${clusterId}.photoncloud.invalid>`,
     headers: { 'auto-submitted': 'auto-generated' },
   });
-  // One recipient is enough: another attempt would repeat the alert for the others.
-  await Promise.race([sending, late.promise]).finally(cancel);
-  return undefined;
+  const { rejected } = await Promise.race([sending, late.promise]).finally(cancel);
+  // For an alert, one recipient is enough: another attempt would repeat it for the others.
+  return isTest(alert) && rejected.length > 0 ? `it refused ${count(rejected.length, 'recipient')}` : undefined;
 }

@@ -69,7 +69,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   await keyring.open();
   const keys = new KeyApi({ ...options, known, isTrusted: () => !refusal, keyring, refusals });
   const vault = new Vault({ ...options, keys: keyring });
-  const secrets: SecretsApi = new SecretsApi({ ...options, refusals, vault, testTarget: (target) => repositories.test(target) });
+  const secrets: SecretsApi = new SecretsApi({ ...options, refusals, vault, testTarget: (...tried) => repositories.test(...tried) });
   const joining = new Joining({ ...options, known }, signing);
   const repositories = new Repositories({ clock, secrets, vault });
   const logs = new LogRelay({ ...options, vault });

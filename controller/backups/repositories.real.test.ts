@@ -184,18 +184,22 @@ test('a prune that names the snapshots to keep deletes the others, except later 
   assert.deepEqual([staying, (await restic.snapshots()).length], [[later, saved], 2]);
 });
 
-test('the test of a target passes only if a file can be written there, and its errors have no key', async () => {
+test('a target is saved only if a file can be written there, so a typo leaves a working one as it is', async () => {
   const operator = { headers: await api.token([{ role: 'operator' }]) };
   const testOf = async (change: object): Promise<string> => {
     const target = { name: 'tried', location: `${storage.location}-tried`, hostKey: storage.host_key, privateKey: keys.private_key };
-    assert.equal((await api.call('addBackupTarget', { ...target, ...change }, operator)).status, 200);
-    const { body, status } = await api.call('testBackupTarget', { name: 'tried' }, operator);
+    const { body, status } = await api.call('addBackupTarget', { ...target, ...change }, operator);
     assert.doesNotMatch(JSON.stringify(body), /PRIVATE KEY/);
     return `${status === 200 ? 'passed' : 'failed'} ${JSON.stringify(body)}`;
   };
+  const statusOfTest = async () => (await api.call('testBackupTarget', { name: 'tried' }, operator)).status;
+  const wrongKey = { privateKey: readFileSync(`${scratch.dir}/pinned`, 'utf8') };
   assert.match(await testOf({}), /^passed .*"warnings":\[\]/);
   assert.deepEqual(readdirSync(`${scratch.dir}/far-tried/_test/locks`), []);
-  assert.match(await testOf({ privateKey: readFileSync(`${scratch.dir}/pinned`, 'utf8') }), /^failed .*refuses its keys/);
-  assert.match(await testOf({ hostKey: publicKey('user') }), /^failed .*another host key/);
+  assert.match(await testOf(wrongKey), /^failed .*nothing was saved.*refuses its keys/);
+  assert.match(await testOf({ hostKey: publicKey('user'), keepKeys: true }), /^failed .*another host key/);
   assert.match(await testOf({ location: storage.location.replace(scratch.dir, '/proc') }), /^failed .*rclone/);
+  assert.equal(await statusOfTest(), 200);
+  assert.match(await testOf({ ...wrongKey, skipTest: true }), /^passed /);
+  assert.notEqual(await statusOfTest(), 200);
 });

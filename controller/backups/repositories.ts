@@ -7,7 +7,7 @@ import PQueue from 'p-queue';
 import { repositoryProtocol } from '#api/protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, BackupTarget } from '#model/core/generated.ts';
-import type { Prune } from '#model/backups/backups.ts';
+import type { Prune, TargetKeys } from '#model/backups/backups.ts';
 import type { LoginTest } from '#model/secrets/secrets.ts';
 import { isRemote, repositoryOf } from '#plan/backups/repository.ts';
 import { type RestServer, serveRest } from '#platform/net/rest-relay.ts';
@@ -94,11 +94,11 @@ export class Repositories {
     );
   }
 
-  /** Tests an S3 or SFTP target as `Repository.test`, in a folder that has no backups. */
-  async test(target: BackupTarget): Promise<LoginTest> {
+  /** Tests an S3 or SFTP target as `Repository.test`, in a folder that has no backups. `keys`: in place of the stored ones. */
+  async test(target: BackupTarget, keys?: TargetKeys): Promise<LoginTest> {
     if (!isRemote(target)) return { warning: 'the target is a directory of each node' };
     return this.#testing
-      .add(async () => (await this.#repository(repositoryOf({ repository: '_test' }, target), this.#closed.signal)).test())
+      .add(async () => (await this.#repository(repositoryOf({ repository: '_test' }, target), this.#closed.signal, keys)).test())
       .catch((thrown: unknown) => ({ problem: asPhotonError(thrown).explain() }));
   }
 
@@ -107,14 +107,14 @@ export class Repositories {
     this.#rclones.close();
   }
 
-  async #repository(repository: BackupRepository, signal: AbortSignal): Promise<Repository> {
+  async #repository(repository: BackupRepository, signal: AbortSignal, keys?: TargetKeys): Promise<Repository> {
     if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
     const missing = await missingPrograms();
     if (missing.length > 0)
       throw new PhotonError('unsupported', `the controller on ${hostname()} lacks ${missing.join(' and ')}`, {
         next: `Install that there. On Debian 12 and 13: apt install ${missing.join(' ')}`,
       });
-    return new Repository(this.#rclones, repository, await openRepository(this.#options.vault, repository), { signal });
+    return new Repository(this.#rclones, repository, await openRepository(this.#options.vault, repository, keys), { signal });
   }
 
   /** Returns false if too many requests wait. */

@@ -15,9 +15,11 @@ import { passwordSecret, targetSecret } from '#model/backups/backups.ts';
 import { specIdOf } from '#model/apps/revision.ts';
 import { deployerPrefix, keyOf, prefixOf } from '#model/core/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';
-import { largestSecretBytes } from '#model/secrets/secrets.ts';
+import { alertSecret, largestSecretBytes } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type Secrets, withSecrets } from '#ops/core/secret-values.ts';
+import { addAlertChannel } from '#ops/explain/alerts.ts';
+import { getRecord } from '#store/read.ts';
 import { opContext } from '#ops/testing/context.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { CaDirectory } from '#pki/ca/ca-directory.ts';
@@ -175,6 +177,42 @@ test('no person reads or compares a login; a deployer changes only that of a sta
     await assert.rejects(secrets.fingerprintsOf({ ...ofStack, value: Buffer.from('[]') }), { code: 'api_denied' });
   });
   assert.equal(requests, 1);
+});
+
+test('a login that cannot be checked replaces no other one', async () => {
+  const login = loginOf('silent.localhost', undefined);
+  await as('operator', async (secrets) => {
+    const { version } = await secrets.put(login);
+    await assert.rejects(secrets.put(loginOf('silent.localhost', undefined, 'typo')), /the previous one stays/);
+    assert.partialDeepStrictEqual(await secrets.put(login), { version, changed: false });
+  });
+});
+
+test('an alert channel gets another URL only if that accepts a test, and a trial holds only for its own secret', async (context) => {
+  const server = createServer(({ url }, response) => response.writeHead(url === '/typo' ? 404 : 200).end());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  context.after(() => server.close());
+  const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const stored = async () => (await getRecord(ports, 'alert-channel', 'ops')) ?? assert.fail();
+  const person = { name: 'anna', roles: [{ role: 'operator' as const }] };
+  const openSecrets = async () => ClusterSecrets.inController((request) => api.secrets.answer(person, readSecretsRequest(request)));
+  const audit = openAuditChain({ ...ports, name: 'anna', key: await auditKey(undefined) });
+  const add = (path: string) =>
+    addAlertChannel({ ...opContext(), ...ports, audit, openSecrets }, { name: 'ops', format: 'json', url: base + path });
+  await add('/first');
+  const first = await stored();
+  await assert.rejects(add('/typo'), /stays as it was: it answered 404/);
+  assert.deepEqual([await stored(), (await add('/second')).tested], [first, true]);
+  assert.notDeepEqual(await stored(), first);
+  const trial = { channel: await stored(), url: base };
+  await as('deployer', async (secrets) => {
+    await assert.rejects(secrets.test(alertSecret('ops'), trial), /the role operator/);
+    await assert.rejects(secrets.test({ scope: 'shop', name: 'own' }, trial), { code: 'invalid_argument' });
+  });
+  const targetAt = (location: string) => ({ name: 'far', storage: { type: 's3', location }, created_at: timestamp(0) }) as const;
+  await put(keyOf(clusterId, 'backup-target', 'far'), targetAt('https://s3.example/own'));
+  const elsewhere = { target: targetAt(`${base}/other`) };
+  await as('operator', (secrets) => assert.rejects(secrets.test(targetSecret('far'), elsewhere), { code: 'invalid_argument' }));
 });
 
 test("a node gets a login only for the image of an instance that is assigned to it, and only that of the instance's stack", async () => {

@@ -18,7 +18,7 @@ import type {
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { targetIn } from '#model/backups/backups.ts';
-import type { Assignment, BackupRepository, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
+import type { Assignment, BackupRepository, VolumeOrder } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
 import {
@@ -26,6 +26,7 @@ import {
   isLogReceiverSecret,
   type LoginTest,
   proxyKey,
+  type SecretContent,
   type SecretId,
   secretKey,
   secretTitle,
@@ -40,7 +41,7 @@ import { loginIn } from '#plan/secrets/registry-logins.ts';
 import { type ImageUser, loginRefusal, mayBuildFor, routeRefusal } from '#plan/secrets/node-access.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/size-limits.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
-import type { ClusterLogin, ClusterPorts } from '#platform/ports.ts';
+import type { ClusterLogin } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { getRecord } from '#store/read.ts';
 import { currentLogin } from '#store/secrets/logins.ts';
@@ -49,6 +50,7 @@ import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { checkReceiver } from '#controller/logs/receiver.ts';
 import { keepReserve } from '#controller/store/reserve.ts';
 import { checkLogin, tryLogin } from './registry-logins.ts';
+import { runTrial, type TrialOptions } from './trials.ts';
 import { denied } from '#controller/certificates/sign.ts';
 import { digestsFor } from './tag-digests.ts';
 import type { Authority } from '#pki/ca/issue.ts';
@@ -56,12 +58,11 @@ import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { spiffeId } from '#pki/spiffe.ts';
 
-export interface SecretsApiOptions extends Omit<ClusterPorts, 'random'> {
+export interface SecretsApiOptions extends TrialOptions {
   audit: AuditChain;
   vault: Vault;
   refusals: Refusals;
   inspector?: StoreInspector;
-  testTarget: (target: BackupTarget) => Promise<LoginTest>;
 }
 
 export class SecretsApi {
@@ -217,8 +218,7 @@ export class SecretsApi {
         await keepReserve(this.#options.inspector, person);
         const plain = await decryptContent(vault, content);
         if (isLogReceiverSecret(plain)) await checkReceiver(this.#options, plain.value);
-        const login = loginIn(plain);
-        const unchecked = login && (await checkLogin(isOperator, login.registry, plain.value));
+        const unchecked = await this.#checkLogin(plain, isOperator);
         return { ...(await vault.put(plain, user, action === 'create')), ...(unchecked !== undefined && { unchecked }) };
       }
       case 'stage':
@@ -234,8 +234,20 @@ export class SecretsApi {
         await vault.delete(content, user);
         return {};
       case 'test':
-        return this.#test({ scope, name }, isOperator);
+        return value === '' ? this.#test({ scope, name }, isOperator) : runTrial(this.#options, content);
     }
+  }
+
+  /** Checks a registry login as `checkLogin`. Throws `conflict` if an unchecked one would replace another, which no user can read back. */
+  async #checkLogin(content: SecretContent, isOperator: boolean): Promise<string | undefined> {
+    const [{ vault }, login] = [this.#options, loginIn(content)];
+    const unchecked = login && (await checkLogin(isOperator, login.registry, content.value));
+    const current = unchecked === undefined ? undefined : await vault.current(content);
+    if (!login || current === undefined || current === (await vault.versionsOf([content]))[0]) return unchecked;
+    const logout = `photoncloud-ctl registry logout ${login.registry}${login.stack === undefined ? '' : ` --stack ${login.stack}`}`;
+    throw new PhotonError('conflict', `could not check the new login, so the previous one stays: ${unchecked}`, {
+      next: `Try again later. To replace it without a check, first remove it: ${logout}`,
+    });
   }
 
   async #test(id: SecretId, isOperator: boolean): Promise<LoginTest> {

@@ -144,6 +144,7 @@ test('the lock of a killed program on another machine, and a missing bucket, are
   assert.match(await on.fails(['backup', 'verify', 'slow']), /PID \d+ on other has locked it since .* expires after 30 minutes/);
   const change = ['backup', 'target', 'add', 's3', `${s3.location}-typo`];
   await assert.rejects(on.ctl(change, s3Input), /backups? at .* which a restore would no longer find/);
-  await on.ctl([...change, '--force'], s3Input);
+  await assert.rejects(on.ctl([...change, '--force'], s3Input), /nothing was saved, because its test has failed/);
+  await on.ctl([...change, '--force', '--skip-test'], s3Input);
   assert.match(await on.fails(['backup', 'run', 'files']), /its bucket does not exist\. Create the bucket/);
 });

@@ -1,7 +1,15 @@
 // Asks a controller about secrets, with the person's certificate. Implements the port `Secrets` of operations, which describes each request.
 // Guarantees: a value goes only to a server with a certificate of the cluster's CA.
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
-import { internalCa, largestSecretBytes, type LoginTest, type SecretContent, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
+import {
+  internalCa,
+  largestSecretBytes,
+  type LoginTest,
+  type SecretContent,
+  type SecretId,
+  secretTitle,
+  type Trial,
+} from '#model/secrets/secrets.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
@@ -97,8 +105,9 @@ export class ClusterSecrets {
     await this.#ask({ action: 'delete', scope, name });
   }
 
-  async test({ name, scope }: SecretId): Promise<LoginTest> {
-    const [answer = {}] = await this.#ask({ action: 'test', scope, name });
+  async test({ name, scope }: SecretId, trial?: Trial): Promise<LoginTest> {
+    const request = trial && requestOf('test', { scope, name, value: Buffer.from(JSON.stringify(trial)) });
+    const [answer = {}] = await this.#ask(request ?? { action: 'test', scope, name });
     return answer;
   }
 

@@ -221,7 +221,7 @@ export interface RouteSecretAnswer {
 
 /**
  * What a person asks about one secret. `version` and `fingerprints` only compute hashes of `value`, which is in base64. `root` gives the
- * certificate of the internal CA.
+ * certificate of the internal CA. The `value` of `test` is a `Trial` in JSON.
  */
 export interface SecretsRequest {
   action: 'version' | 'fingerprints' | 'create' | 'set' | 'stage' | 'read' | 'delete' | 'root' | 'test';

@@ -94,10 +94,27 @@ test('a crowd of machines hides no other one, and an approval needs the comparis
   assert.equal((await getRecord(api, 'waiting-machine', 'z'))?.node_id, 'rack-z');
 });
 
+test('the command of Add a node says when it no longer works', async () => {
+  await visit('/nodes');
+  await fillIn(page, 'Add a node', {});
+  await dialog().getByRole('button', { name: 'Add a node' }).click();
+  await dialog().getByText('Waiting for the machine').waitFor();
+  const [, token] = /--token (\w+)\./.exec(await dialog().innerText()) ?? [];
+  await api.call('revokeToken', { token }, { headers: await api.token([{ role: 'operator' }]) });
+  await dialog().getByText('The command has expired or was revoked').waitFor();
+});
+
 test('a service of a stack gets a database on a new server, and a restore gets the time of the browser', async () => {
   await visit('/databases');
   await act(page, 'Create a database server');
-  await act(page, 'Create a database', { Service: 'shop-web' });
+  await fillIn(page, 'Create a database', { Service: 'shop-web' });
+  await dialog()
+    .getByText('It restarts with DATABASE_URL, the connection string of the database app_shop_web on the server main')
+    .waitFor();
+  assert.doesNotMatch(await dialog().innerText(), /psql|policy\/|[0-9a-f]{12}/);
+  await dialog().getByText('Internal changes of').click();
+  await dialog().getByText('policy/shop-web-to-main').waitFor();
+  await submit(page, 'Create a database');
   await act(page, 'Show connection string', {}, /^postgresql:\/\/app_shop_web\.a:\w+@main:5432\/app_shop_web$/);
   const bases = [{ id: '4bba301e', target: 'far', image: 'postgres:17', at, wal: [{ id: '14fc713d', until: '2026-12-01T09:00:00.000Z' }] }];
   await api.put(keyOf('demo', 'archive', 'main', '0'), { service: 'main', slot: '0', repository: 'demo/_/main/0-wal', bases });
@@ -111,6 +128,10 @@ test('a service of a stack gets a database on a new server, and a restore gets t
   await act(page, 'Cancel the change');
   const backup = { service: 'main', slot: '0', node_id: 'n1', sources: ['main-data'], repository: 'demo/_/main/0', created_at: at };
   await api.put(keyOf('demo', 'backup', 'main', '0'), { ...backup, snapshots: [{ id: '4bba301e', target: 'far', at }] });
+  await page.setViewportSize({ width: 375, height: 700 });
+  const isWhole = `[...document.querySelectorAll('.scroll')].every((one) => one.scrollWidth <= one.clientWidth)`;
+  await button('Restore').waitFor();
+  assert.ok(await page.evaluate(isWhole), 'a table is wider than a phone');
   await button('Restore').click();
   await dialog().getByText('All databases of main go back to this backup. This affects shop-web').waitFor();
   assert.equal((await getRecord(api, 'database-change', 'main'))?.cancelled, true);

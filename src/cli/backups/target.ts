@@ -21,17 +21,25 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
     .option('--min-retention <days>', 'keep the first backup of so many days, whatever a service says; 7 for a new target', wholeNumber)
     .option('--force', 'change the location of a target that has backups, after you have copied them', false)
     .option('--keep-keys', 'change the options of a target, and read no keys', false)
-    .run(async (context, name, location, { force, hostKey, keepKeys, minRetention, region }) => {
+    .option('--skip-test', 'save an S3 or SFTP target even if a controller cannot write there now', false)
+    .run(async (context, name, location, { force, hostKey, keepKeys, minRetention, region, skipTest }) => {
       const given = { location, hostKey, region };
       const keys = keepKeys ? { keepKeys } : await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
-      const added = await context.ops.addBackupTarget({ name, force, minRetentionDays: minRetention, ...given, ...keys });
+      const added = await context.ops.addBackupTarget({ name, force, skipTest, minRetentionDays: minRetention, ...given, ...keys });
       const note = storageOf(given).type === 'directory' ? staysOnNode : '';
       if (added.excluded.length > 0)
         context.terminal.err(
           `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,
         );
-      const next = `Volumes are backed up daily unless they opt out. To test it: photoncloud-ctl backup target test ${added.name}`;
-      printText(context, added, () => `backup-target/${added.name} saved, but not tested. ${next}${note}\n`);
+      if (added.tested) printWarnings(context, added.tested);
+      const saved = added.tested
+        ? 'tested and saved'
+        : `saved, but not tested. To test it: photoncloud-ctl backup target test ${added.name}`;
+      printText(
+        context,
+        added,
+        () => `backup-target/${added.name} ${saved}\nThe data in volumes is backed up daily, unless it opts out.${note}\n`,
+      );
     });
   group
     .command('list')

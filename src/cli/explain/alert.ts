@@ -17,11 +17,13 @@ export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Arr
     )
     .option('--from <address>', 'sender of e-mails')
     .option('--to <address>', 'recipient of e-mails; repeat it for more', collect)
-    .addOption(durationFlag('--delay <time>', 'how long a problem must last, and be absent until it is over', `${defaultDelayS / 60}m`))
+    .addOption(
+      durationFlag('--delay <time>', 'time from the start of a lasting or returning problem to its alert', `${defaultDelayS / 60}m`),
+    )
     .run(async (context, name, { delay, format, from, to }) => {
       const url = (await context.terminal.ask?.('URL: ', true)) ?? new TextDecoder().decode(await stdin()).trim();
       const added = await context.ops.addAlertChannel({ name, format, url, from, to, delayS: Math.ceil(delay / 1000) });
-      return done(context, added, `saved. To try it: photoncloud-ctl alert test ${name}`);
+      return done(context, added, added.tested ? 'accepted a test, and is saved' : `saved. To try it: photoncloud-ctl alert test ${name}`);
     });
   group
     .command('list')

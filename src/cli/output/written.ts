@@ -79,12 +79,15 @@ export function printChanges(terminal: Terminal, changes: readonly PlannedChange
 }
 
 function printChange(terminal: Terminal, change: PlannedChange): void {
-  const { action, differences } = change;
+  const { action, differences, summary = [], title } = change;
   terminal.out(
     `${paint(`${signOf[action]} ${recordName(change)}`, toneOf[action], terminal.colour)}${action === 'unchanged' ? ' unchanged' : ''}\n`,
   );
   // An unchanged record can differ in a field that has its default, and is not written.
   if (action === 'unchanged') return;
+  for (const line of [title ?? [], summary].flat()) terminal.out(`    ${visible(line)}\n`);
+  // Its fields are scripts and hashes, which JSON has.
+  if (change.is_internal && action === 'create') return;
   for (const line of differenceLines(differences)) terminal.out(`    ${visible(line)}\n`);
 }
 

@@ -55,7 +55,9 @@ export function useOperation<N extends OperationName>(name: N, input: InputOf<N>
 const validRecords = (listed: ResultOf<'listRecords'>): unknown => listed.flatMap(({ record, valid }) => (valid ? [record] : []));
 
 /** The valid records of a kind, or those whose id starts with these parts. Invalid ones are among the problems. */
-export function useRecords<K extends Kind>(kind: K, id?: string): UseQueryResult<RecordOf<K>[]> {
+export function useRecords<K extends Kind>(kind: K, id?: string, reading?: Pick<Reading, 'everyMs'>): UseQueryResult<RecordOf<K>[]> {
   const [input, watched]: [InputOf<'listRecords'>, Watched] = id === undefined ? [{ kind }, kind] : [{ kind, ids: [id] }, `${kind}/${id}`];
-  return useQuery({ ...optionsOf('listRecords', input, { watch: [watched] }), select: validRecords }) as UseQueryResult<RecordOf<K>[]>;
+  return useQuery({ ...optionsOf('listRecords', input, { ...reading, watch: [watched] }), select: validRecords }) as UseQueryResult<
+    RecordOf<K>[]
+  >;
 }

@@ -4,6 +4,7 @@ import { Link } from 'wouter';
 import { useMay } from '#dashboard/api/person.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
+import { Problems } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, CopyField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Facts, Failure, Notice, Section } from '#dashboard/ui/layout.tsx';
@@ -11,6 +12,9 @@ import { Table } from '#dashboard/ui/table.tsx';
 import { ctl, flags, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
 type Machine = RecordOf<'waiting-machine'>;
+
+/** Tokens and waiting machines are outside of the keys whose changes the controller streams. */
+const everyMs = 1000;
 
 const roleLabels = {
   ingress: 'Ingress: serves domains at the ports 80 and 443',
@@ -63,15 +67,15 @@ export function AddNode() {
 
 function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf<'createToken'> & { isIngress: boolean }) {
   const version = useRecords('controller').data?.[0]?.version;
-  const token = useRecords('join-token', id);
-  const node = token.data?.[0]?.used?.[0]?.node_id;
-  const isActive = useRecords('node').data?.some((one) => one.node_id === node && one.state === 'active');
   return (
     <>
       {warnings.map((text) => (
         <Notice key={text} tone="warn" title={<Sentence text={text} isAdvice />} />
       ))}
-      <p>On the new machine, install the package of PhotonCloud {version}. Then run this there in a terminal, as root.</p>
+      <p>
+        On the new machine, install the package of PhotonCloud {version}. Then run this there in a shell of root, as after{' '}
+        <code>sudo -i</code>.
+      </p>
       {isIngress && (
         <CopyField label="Free the ports 80 and 443" text="systemctl disable --now caddy" hint="Open them in its firewall too." />
       )}
@@ -81,16 +85,44 @@ function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf
         text={`${command} && ${ctl('install')}`}
         hint="It is shown only once. Keep it secret until you have used it."
       />
-      {token.error && <Failure error={token.error} />}
+      <JoinState id={id} />
+    </>
+  );
+}
+
+function JoinState({ id }: { id: string }) {
+  const token = useRecords('join-token', id, { everyMs });
+  const [record] = token.data ?? [];
+  const node = record?.used?.[0]?.node_id;
+  if (token.error) return <Failure error={token.error} />;
+  if (node !== undefined) return <JoinedNode node={node} />;
+  const hasEnded = token.data && (!record || record.revoked_at !== undefined || Date.parse(record.expires_at) <= token.dataUpdatedAt);
+  return (
+    <p role="status">
+      {hasEnded ? (
+        <Status tone="bad">The command has expired or was revoked. Add the node again</Status>
+      ) : (
+        <Status tone="busy">Waiting for the machine</Status>
+      )}
+    </p>
+  );
+}
+
+/** An active node can still be unable to run apps, so its problems follow. */
+function JoinedNode({ node }: { node: string }) {
+  const [found, all] = [useRecords('node', node), useOperation('listProblems', {})];
+  const error = found.error ?? all.error;
+  const problems = all.data?.filter(({ subject }) => subject === `node/${node}`);
+  const isActive = found.data?.[0]?.state === 'active' && problems !== undefined;
+  if (error) return <Failure error={error} />;
+  return (
+    <>
       <p role="status">
-        {node === undefined ? (
-          <Status tone="busy">Waiting for the machine</Status>
-        ) : (
-          <Status tone={isActive ? 'good' : 'busy'}>
-            <Link href={`/nodes/${node}`}>{isActive ? `${node} has joined` : `Waiting for the agent of ${node}`}</Link>
-          </Status>
-        )}
+        <Status tone={!isActive ? 'busy' : problems.length > 0 ? 'warn' : 'good'}>
+          <Link href={`/nodes/${node}`}>{isActive ? `${node} has joined` : `Waiting for the agent of ${node}`}</Link>
+        </Status>
       </p>
+      {isActive && problems.length > 0 && <Problems problems={problems} />}
     </>
   );
 }
@@ -98,7 +130,7 @@ function JoinSteps({ command, isIngress, token_id: id, warnings = [] }: ResultOf
 /** Shows nothing while no machine waits. */
 export function WaitingMachines() {
   const enabled = useMay('listPendingMachines');
-  const { data, error } = useOperation('listPendingMachines', {}, { watch: ['waiting-machine'], enabled });
+  const { data, error } = useOperation('listPendingMachines', {}, { watch: ['waiting-machine'], enabled, everyMs: 5 * everyMs });
   if (error) return <Failure error={error} />;
   // Invalid records are among the problems.
   const machines = data?.filter((one) => one['invalid'] !== true) as Machine[] | undefined;

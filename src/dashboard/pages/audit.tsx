@@ -5,7 +5,8 @@ import { useMay } from '#dashboard/api/person.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Differences } from '#dashboard/ui/changes.tsx';
-import { Empty, Field, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
+import { TextField } from '#dashboard/ui/fields.tsx';
+import { Empty, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
 import { count, printable, QuietButton, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Subject } from './subjects.tsx';
 
@@ -41,9 +42,7 @@ export function Audit() {
         }}
       >
         {Object.entries(examples).map(([name, example]) => (
-          <Field key={name} label={wordsOf(name)}>
-            <input name={name} placeholder={example} defaultValue={filter[name]} autoCapitalize="off" />
-          </Field>
+          <TextField key={name} label={wordsOf(name)} name={name} placeholder={example} defaultValue={filter[name]} />
         ))}
         <button type="submit">Filter</button>
       </form>

@@ -1,10 +1,10 @@
 // The secrets, and one secret with its versions.
 // Guarantees: a value is read only after the person has confirmed that, and is shown only until the dialog closes.
-import { useState } from 'react';
 import { Link, useLocation, useParams } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Field, Page, Section } from '#dashboard/ui/layout.tsx';
+import { TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Empty, Page, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { Command, ctl, Status, Time } from '#dashboard/ui/text.tsx';
 import { ServiceLinks } from './subjects.tsx';
@@ -122,16 +122,9 @@ const blank = { name: '', stack: '', value: '' };
 
 /** Creates a secret, or gives the `existing` one a new version. */
 function Write({ existing, users = [] }: { existing?: Named; users?: readonly string[] }) {
-  const [fields, setFields] = useState(blank);
+  const { bind, reset, values: fields } = useFields(blank);
   const secret = existing ?? { name: fields.name, ...(fields.stack !== '' && { stack: fields.stack }) };
   const value = btoa(Array.from(new TextEncoder().encode(fields.value), (byte) => String.fromCharCode(byte)).join(''));
-  const bound = (field: keyof typeof blank) => ({
-    value: fields[field],
-    autoComplete: 'off',
-    autoCapitalize: 'off',
-    spellCheck: false,
-    onChange: ({ target }: { target: { value: string } }) => setFields({ ...fields, [field]: target.value }),
-  });
   const notes = ['it gets the new version, and restarts unless its `on_change` says otherwise'];
   return (
     <Action
@@ -147,22 +140,16 @@ function Write({ existing, users = [] }: { existing?: Named; users?: readonly st
       ]}
       command={commandOf(existing ? 'set' : 'create', { ...secret, name: secret.name || 'NAME' }, '--from-file', 'FILE')}
       isIncomplete={secret.name === '' || value === ''}
-      onOpen={() => setFields(blank)}
-      onDone={() => setFields(blank)}
+      onOpen={reset}
+      onDone={reset}
     >
       {!existing && (
         <div className="fields">
-          <Field label="Name">
-            <input required {...bound('name')} />
-          </Field>
-          <Field label="Stack">
-            <input placeholder="None" {...bound('stack')} />
-          </Field>
+          <TextField label="Name" required {...bind('name')} />
+          <TextField label="Stack" placeholder="None" {...bind('stack')} />
         </div>
       )}
-      <Field label="Value">
-        <textarea rows={3} required {...bound('value')} />
-      </Field>
+      <TextArea label="Value" rows={3} required {...bind('value')} />
     </Action>
   );
 }

@@ -2,7 +2,7 @@
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { rowsOf } from './differences.ts';
 import { Notice } from './layout.tsx';
-import { count, Output, printable, Sentence, Status, type Tone } from './text.tsx';
+import { count, Output, Paragraph, printable, Sentence, Status, type Tone } from './text.tsx';
 
 export type Preview = ResultOf<'diffDocuments'> & { warnings?: string[] };
 export type AccessRequest = Preview['host_access'][number];
@@ -12,6 +12,8 @@ export type Difference = Preview['changes'][number]['differences'][number];
 export interface Change {
   subject: string;
   action: 'create' | 'update' | 'delete' | 'unchanged';
+  /** In sentences, above the differences. */
+  summary?: readonly string[];
   differences?: readonly Difference[];
   notes?: readonly string[] | undefined;
 }
@@ -52,12 +54,15 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
   if (shown.length === 0) return <p className="card padded muted">Nothing changes.</p>;
   return (
     <ul className="card list">
-      {shown.map(({ subject, action, differences = [], notes = [] }) => (
+      {shown.map(({ subject, action, summary = [], differences = [], notes = [] }) => (
         <li key={subject}>
           <div className="row">
             <strong className="grow">{subject}</strong>
             <Status tone={tones[action]}>{action}</Status>
           </div>
+          {summary.map((text) => (
+            <Paragraph key={text} text={text} />
+          ))}
           {differences.length > 0 && <Differences differences={differences} />}
           {notes.map((note) => (
             <p key={note} className="muted">
@@ -70,14 +75,40 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
   );
 }
 
+/** Splits the changes of a dry run into those for a user, and the records and fields that only follow from them. */
+export function splitChanges(changes: Preview['changes']): { own: Change[]; internal: Change[] } {
+  const [own, internal]: [Change[], Change[]] = [[], []];
+  for (const change of changes) {
+    const { action, differences, id, internal_paths: paths = [], kind, notes = [], summary = [], title } = change;
+    const subject = `${kind}/${id}`;
+    if (title !== undefined && action === 'create') own.unshift({ subject: title, action });
+    // A grant is shown as its request for host access.
+    if ((change.is_internal || kind === 'grant') && notes.length === 0) {
+      internal.push({ subject, action, differences });
+      continue;
+    }
+    own.push({ subject, action, summary, notes, differences: differences.filter(({ path }) => !paths.includes(path)) });
+    if (paths.length > 0) internal.push({ subject, action, differences: differences.filter(({ path }) => paths.includes(path)) });
+  }
+  return { own, internal: internal.filter(({ action }) => action !== 'unchanged') };
+}
+
 /** The result of a dry run, without its host access. */
 export function Planned({ preview: { changes, actions, blocked, warnings = [] } }: { preview: Preview }) {
+  const { own, internal } = splitChanges(changes);
+  const isOnlyInternal = internal.length > 0 && own.every(({ action }) => action === 'unchanged');
   return (
     <>
-      <Changes changes={changes.map((change) => ({ ...change, subject: `${change.kind}/${change.id}` }))} />
+      <Changes changes={isOnlyInternal ? [...own, ...internal] : own} />
       {[...warnings, ...new Set(blocked.map(({ message }) => message))].map((text) => (
         <Notice key={text} tone="warn" title={<Sentence text={text} isAdvice={warnings.includes(text)} />} />
       ))}
+      {internal.length > 0 && !isOnlyInternal && (
+        <details>
+          <summary>Internal changes of {count(internal.length, 'record')}</summary>
+          <Changes changes={internal} />
+        </details>
+      )}
       {actions.length > 0 && (
         <details>
           <summary>The controller then takes {count(actions.length, 'step')}</summary>

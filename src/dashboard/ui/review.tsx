@@ -3,7 +3,7 @@ import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useState } from 'react';
 import { call, RequestError } from '#dashboard/api/client.ts';
 import type { InputOf, OperationName, ProgressOf } from '#dashboard/api/types.ts';
-import { Changes, type Preview } from './changes.tsx';
+import { Changes, type Preview, splitChanges } from './changes.tsx';
 import { Empty, Failure, Loaded, Notice, Section } from './layout.tsx';
 import { Paragraph, printable, Status, wordsOf } from './text.tsx';
 
@@ -133,7 +133,7 @@ export function Outcome({
 export function Review({ dryRun, empty, hint }: { dryRun: DryRun | undefined; empty: string; hint: string }) {
   const summary = ({ changes, host_access: requests }: Preview) => (
     <>
-      <Changes changes={changes.map(({ action, id, kind }) => ({ action, subject: `${kind}/${id}` }))} />
+      <Changes changes={splitChanges(changes).own.map(({ action, subject }) => ({ action, subject }))} />
       {requests.map(({ id, service, access }) => (
         <Notice key={id} tone="warn" title={`${service} needs a grant of host access`}>
           <code>{printable(access.join(', '))}</code>

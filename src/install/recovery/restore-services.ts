@@ -102,7 +102,8 @@ export function restoreServices(host: InstallHost, backup: FoundBackup, successo
 /** Saves the location and the keys of this run: those in the backup may be outdated. Throws, as for a sealed cluster. */
 export async function renewTarget(save: (target: NewBackupTarget) => Promise<unknown>, target: NewBackupTarget): Promise<void> {
   try {
-    await save({ ...target, force: true });
+    // This run has read the cluster's backup with these keys, and a drill must not write there.
+    await save({ ...target, force: true, skipTest: true });
   } catch (thrown) {
     const error = asPhotonError(thrown);
     throw new PhotonError(error.code, `no volume was restored in this run: ${error.describe()}`, {

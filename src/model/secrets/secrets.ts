@@ -1,6 +1,6 @@
 // Names of secrets, and the defaults of `run.secrets` (ADR 18).
 import { PhotonError } from '#model/core/errors.ts';
-import type { Run, Secret, SecretUse } from '#model/core/generated.ts';
+import type { AlertChannel, BackupTarget, Run, Secret, SecretUse } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 
 export type SecretId = Pick<Secret, 'scope' | 'name'>;
@@ -43,7 +43,10 @@ export function isServiceSecret({ name, scope }: SecretId): boolean {
   return /^\w[\w.-]{0,252}$/.test(name) && /^(_|[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)$/.test(scope);
 }
 
-/** The result of trying a stored login at its registry or backup target. Empty if all has worked. */
+/** What is tried in place of the stored secret and its record. Without `keys`, a target keeps its keys and its location. */
+export type Trial = { target: BackupTarget; keys?: object | undefined } | { channel: AlertChannel; url: string };
+
+/** The result of trying a login at its registry, backup target or alert channel. Empty if all has worked. */
 export interface LoginTest {
   /** Why it has failed, and what to do. */
   problem?: string;

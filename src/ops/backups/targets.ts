@@ -4,6 +4,8 @@ import { count } from '#model/core/count.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupStorage } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import type { Trial } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -27,6 +29,8 @@ export interface NewBackupTarget extends NewStorage {
   force?: boolean;
   /** The target has this location already, and keeps its keys. */
   keepKeys?: boolean;
+  /** Saves an S3 or SFTP target without testing it first. */
+  skipTest?: boolean;
 }
 
 export interface ListedBackupTarget extends BackupStorage {
@@ -44,11 +48,13 @@ export interface AddedBackupTarget {
   name: string;
   /** The data that `backup exclude` keeps out of backups, perhaps only because there was no target. */
   excluded: string[];
+  /** Absent for a directory, with `skipTest`, and if neither its storage nor its keys have changed. */
+  tested?: TestedBackupTarget;
 }
 
 /**
- * Adds a target for backups. Replaces the location and the keys of a target of the same name. Throws `invalid_argument`, and without
- * `force` `conflict` if the previous location has backups.
+ * Adds a target for backups. Replaces the location and the keys of a target of the same name. An S3 or SFTP target must pass its test
+ * first. Throws `invalid_argument`, as `testBackupTarget`, and without `force` `conflict` if the previous location has backups.
  * @role operator, changes, secret
  */
 export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
@@ -70,9 +76,12 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
       next: 'Leave out --keep-keys',
     });
   if (!input.force && previous.storage.location !== storage.location) await refuseToLeaveBackups(context, name, previous.storage);
+  // Even a new target takes over the backups of a directory, and no user can read the previous keys back.
+  const isTested = isRemote(record) && !input.skipTest && (keys !== undefined || !sameJson(previous.storage, storage));
+  const tested = isTested ? await testRemote(context, name, { target: record, keys }) : undefined;
   if (keys) await withSecrets(context, (secrets) => secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }));
   await writeNamed(context, 'backup-target', name, encodeRecord({ ...previous, ...record, created_at: previous.created_at }));
-  return { name, excluded };
+  return { name, excluded, ...(tested && { tested }) };
 }
 
 /** Throws `conflict` if the target has backups: the lists would show them as checked, and no restore would find them. */
@@ -101,11 +110,18 @@ export interface TestedBackupTarget {
 export async function testBackupTarget(context: SecretsContext & AgentsContext, input: { name: string }): Promise<TestedBackupTarget> {
   const name = idOf('backup-target', input.name);
   const { record } = await readValid(context, 'backup-target', [name]);
-  if (!isRemote(record)) return { name, ...(await findDirectory(context, record.storage.location)) };
+  return isRemote(record) ? testRemote(context, name) : { name, ...(await findDirectory(context, record.storage.location)) };
+}
+
+async function testRemote(context: SecretsContext, name: string, trial?: Trial): Promise<TestedBackupTarget> {
+  const failure = (code: 'conflict' | 'api_unreachable', why: string): PhotonError =>
+    trial
+      ? new PhotonError(code, `nothing was saved, because its test has failed: ${why}`, { where: `backup-target/${name}` })
+      : new PhotonError(code, why);
   const refusal = whyReadOnly((await readValid(context, 'cluster', [])).record);
-  if (refusal !== undefined) throw new PhotonError('conflict', refusal);
-  const { problem, warning } = await withSecrets(context, (secrets) => secrets.test(targetSecret(name)));
-  if (problem !== undefined) throw new PhotonError('api_unreachable', problem);
+  if (refusal !== undefined) throw failure('conflict', refusal);
+  const { problem, warning } = await withSecrets(context, (secrets) => secrets.test(targetSecret(name), trial));
+  if (problem !== undefined) throw failure('api_unreachable', problem);
   return { name, message: 'a controller has written a file there, and read it again', warnings: warning === undefined ? [] : [warning] };
 }
 

@@ -1,5 +1,5 @@
 // The port through which operations reach the values of secrets. `src/api/cluster-secrets.ts` is its real implementation.
-import type { LoginTest, SecretContent, SecretId } from '#model/secrets/secrets.ts';
+import type { LoginTest, SecretContent, SecretId, Trial } from '#model/secrets/secrets.ts';
 import type { OpContext } from './context.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
@@ -12,7 +12,7 @@ export interface Secrets {
   fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }>;
   /**
    * Makes a value the current version, and changes no service. Throws `too_large`, and with `isNew` `already_exists`. A registry login is
-   * tried first, or `unchecked` says why not. The receiver of logs must accept a test line.
+   * tried first, or `unchecked` says why not; an unchecked one replaces no other (`conflict`). The receiver of logs must accept a test line.
    */
   put(content: SecretContent, isNew?: boolean): Promise<{ version: string; changed: boolean; unchecked?: string }>;
   /** Stores a value for a rotation, and returns its version. The current version stays. Throws `too_large`. */
@@ -21,8 +21,8 @@ export interface Secrets {
   read(id: SecretId, version?: string): Promise<{ version: string; value: Buffer }>;
   /** Deletes a secret. Throws `not_found`, and `conflict` if the secret is in use. */
   delete(id: SecretId): Promise<void>;
-  /** Lets the controller try a registry login, or the keys of an S3 or SFTP target. Throws `not_found`. */
-  test(id: SecretId): Promise<LoginTest>;
+  /** Lets the controller try a registry login, the keys of an S3 or SFTP target, or a `trial`. Stores nothing. Throws `not_found`. */
+  test(id: SecretId, trial?: Trial): Promise<LoginTest>;
   /** Returns what each tag names now. The controller asks the registries with the logins of the stack. */
   digestsOf(stack: string, tags: readonly ServiceTag[]): Promise<ImageAnswer[]>;
   /** Returns the recipient for `age` whose files only controllers decrypt. A viewer gets it too. */

@@ -101,6 +101,28 @@ test('a URL that was prepared in the stack of the app is replaced, and never rea
   assert.match(await show(context, 'shop/database.main.web.url'), /^postgresql:\/\/app_shop_web\.a:[0-9a-f]{48}@main:5432\/app_shop_web$/);
 });
 
+test('a preview names the database and the restart, and marks as internal only what follows from them', async () => {
+  const context = await start();
+  const run = { image: 'app:1' };
+  await apply(context, { name: 'web', run });
+  const posing = { name: 'other', kind: 'Job', metadata: { 'photoncloud.database': 'main/_/other' }, run };
+  const sources = sourcesOf(appOf('web', { run: { image: 'app:2' }, after: ['main'] }));
+  const { changes } = await ops.diffDocuments(context, { sources });
+  const [web, ...others] = changes.filter((one) => !one.is_internal);
+  assert.deepEqual(
+    [web?.summary, changes.flatMap(({ title }) => title ?? []), others],
+    [
+      ['it restarts with URL, the connection string of the database app_web on the server main'],
+      ['database app_web on the server main'],
+      [],
+    ],
+  );
+  const shown = web?.differences.map(({ path }) => path).filter((path) => !web.internal_paths?.includes(path));
+  assert.deepEqual(shown?.sort(), ['$.after', '$.run.image']);
+  const marked = await ops.diffDocuments(context, { sources: sourcesOf(posing) });
+  assert.equal(marked.changes[0]?.is_internal, undefined);
+});
+
 test('a stored login that was not generated gets into no URL', async () => {
   const context = await start();
   await apply(context, appOf('web'));

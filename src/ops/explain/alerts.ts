@@ -31,10 +31,14 @@ export interface ListedAlertChannel extends Omit<AlertChannel, 'test_id' | 'url_
 }
 
 /**
- * Adds a channel for alerts. Replaces a channel of the same name, which keeps its open alerts. Throws `invalid_argument`.
+ * Adds a channel for alerts. Replaces a channel of the same name, which keeps its open alerts, after the new URL has accepted a test
+ * message (`tested`). Throws `invalid_argument`, and `api_unreachable` if that test fails.
  * @role operator, changes, secret
  */
-export async function addAlertChannel(context: SecretsContext, input: NewAlertChannel): Promise<{ name: string; host: string }> {
+export async function addAlertChannel(
+  context: SecretsContext,
+  input: NewAlertChannel,
+): Promise<{ name: string; host: string; tested: boolean }> {
   const { delayS = defaultDelayS, format, from, name, to = [] } = input;
   const url = URL.parse(input.url);
   const schemes = format === 'email' ? ['smtp:', 'smtps:'] : ['https:', 'http:'];
@@ -43,11 +47,19 @@ export async function addAlertChannel(context: SecretsContext, input: NewAlertCh
   if (format === 'email' ? from === undefined || to.length === 0 : from !== undefined || to.length > 0)
     throw new PhotonError('invalid_argument', 'the format email needs --from and --to, and the other formats take neither');
   const fields = { name, format, host: url.host, ...(from !== undefined && { from, to }), delay_s: delayS };
-  validated('alert-channel', { ...fields, url_version: '0'.repeat(16) });
+  const channel = validated('alert-channel', { ...fields, url_version: '0'.repeat(16) });
   await checkExists(context);
-  const { version } = await withSecrets(context, (secrets) => secrets.put({ ...alertSecret(name), value: Buffer.from(url.href) }));
+  const tested = (await readRecord(context, 'alert-channel', [name])) !== undefined;
+  const { version } = await withSecrets(context, async (secrets) => {
+    const { problem } = tested ? await secrets.test(alertSecret(name), { channel, url: url.href }) : {};
+    if (problem === undefined) return secrets.put({ ...alertSecret(name), value: Buffer.from(url.href) });
+    throw new PhotonError('api_unreachable', `could not send a test to the new URL, so the channel stays as it was: ${problem}`, {
+      where: `alert-channel/${name}`,
+      next: 'Check the URL, and that the controllers reach it',
+    });
+  });
   await writeNamed(context, 'alert-channel', name, encodeRecord({ ...fields, url_version: version }));
-  return { name, host: url.host };
+  return { name, host: url.host, tested };
 }
 
 /** Deletes a channel for alerts. Deletes its URL too. Throws `not_found`. @role operator, changes */

@@ -14,7 +14,7 @@ import { readValid } from '#ops/store/change.ts';
 import { parseWholeIds, writableKind } from '#ops/store/kinds.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { isComplete, type Written } from '#ops/store/written.ts';
-import { planSecrets, previewSecrets, writeSecrets } from '#ops/secrets/change.ts';
+import { planSecrets, previewSecrets, recordOfSecret, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { Change } from '#ops/write/change.ts';
 import { completed } from '#ops/write/field-ownership.ts';
@@ -69,7 +69,10 @@ async function withProvision(
   );
   const apps = new Map(services.map((one, at) => [one, provision.apps[at]]));
   const given = manifests.map((one) => ({ ...one, record: apps.get(one) ?? one.record }));
-  const added = [...provision.jobs, ...provision.policies].map((record) => manifestOf(context, record, 'databases'));
+  const added = [...provision.jobs, ...provision.policies].map((record) => ({
+    ...manifestOf(context, record, 'databases'),
+    isInternal: true,
+  }));
   return {
     contents: [...contents, ...provision.contents],
     manifests: [...given, ...added.filter(({ key }) => !given.some((one) => one.key === key))],
@@ -97,7 +100,14 @@ export async function diffRecords(context: SecretsContext, records: Records, giv
   const { contents, manifests } = await withProvision(context, records);
   if (contents.length === 0) return previewChanges(context, await plan(context, manifests), consent);
   await checkExists(context);
-  return previewSecrets(context, await withSecrets(context, (secrets) => planSecrets(context, secrets, contents, manifests)), consent);
+  const preview = await previewSecrets(
+    context,
+    await withSecrets(context, (secrets) => planSecrets(context, secrets, contents, manifests)),
+    consent,
+  );
+  const keysOf = (ids: Records['contents']): string[] => ids.map((id) => recordOfSecret(context, id).key);
+  const generated = new Set(keysOf(contents)).difference(new Set(keysOf(records.contents)));
+  return { ...preview, changes: preview.changes.map((one) => (generated.has(one.key) ? { ...one, is_internal: true } : one)) };
 }
 
 /** The input of `putRecord`. The document may omit `kind` and `id`. */

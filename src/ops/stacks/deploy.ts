@@ -228,7 +228,7 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const pulls: PullInput = {
     stack,
-    manifests: records.map((record) => ({ ...manifestOf(context, record, `stack ${stack}`), isStored })),
+    manifests: records.map((record, at) => ({ ...manifestOf(context, record, `stack ${stack}`), isStored, isInternal: at >= apps.length })),
     plan: (manifests) => planChanges(context, manifests, { supplied, stack: { stack, ...(backup && { backup }) } }),
     digestOf: ({ name, run }) => {
       const pin = basis.type === 'rollback' ? basis.images.get(name) : undefined;

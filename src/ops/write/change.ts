@@ -1,10 +1,12 @@
 // A record that an operation is about to write, compared with the store.
+import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import type { Difference } from '#ops/store/differences.ts';
 import type { Subject } from './grants.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
+import { databaseTitleOf, describeDatabases, followsFromDatabases } from '#plan/databases/summary.ts';
 
 /** What a write does to its record. */
 export type Verdict = 'create' | 'update' | 'unchanged';
@@ -31,6 +33,14 @@ export interface Change {
 export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'notes'> {
   action: Verdict;
   differences: Difference[];
+  /** A job, policy or secret that the cluster generates for a managed database. */
+  is_internal?: true;
+  /** An internal record in plain words: `database app_web on the server main`. */
+  title?: string;
+  /** The databases that a service gets or loses, in sentences. */
+  summary?: string[];
+  /** The paths of the differences that only follow from `summary`. */
+  internal_paths?: string[];
 }
 
 /** Returns a change as the planning of grants reads it. */
@@ -39,8 +49,20 @@ export function grantSubject({ base, isValid, manifest: { isStored = false, key,
 }
 
 /** Returns the plain data of a change. */
-export function plannedOf({ manifest: { kind, ids, key }, verdict, differences, notes }: Change): PlannedChange {
-  return { kind, id: ids.join('/'), key, action: verdict, differences, ...(notes.length > 0 && { notes }) };
+export function plannedOf(change: Change): PlannedChange {
+  const { manifest, verdict, differences, notes } = change;
+  const { kind, ids, key } = manifest;
+  return { kind, id: ids.join('/'), key, action: verdict, differences, ...(notes.length > 0 && { notes }), ...inPlainWords(change) };
+}
+
+function inPlainWords({ base, differences, isValid, manifest: { isInternal, kind }, record }: Change): Partial<PlannedChange> {
+  if (isInternal) return { is_internal: true, ...(kind === 'service' && { title: databaseTitleOf(record as Service) }) };
+  if (kind !== 'service' || (base && !isValid)) return {};
+  const [before, after] = [base as Service | undefined, record as Service];
+  const summary = describeDatabases(before, after);
+  return summary.length === 0
+    ? {}
+    : { summary, internal_paths: differences.map(({ path }) => path).filter(followsFromDatabases(before, after)) };
 }
 
 /** Returns the key of the first changed record of each kind, which is enough to test the permission to write. */

@@ -42,6 +42,8 @@ export interface Manifest {
   supplied?: readonly SecretVersionId[];
   /** The record is from the store, so the person has not seen it. */
   isStored?: boolean;
+  /** `planDatabases` has made it. A marker in the record would not do: a deployer could hide its own records with it. */
+  isInternal?: boolean;
 }
 
 /** Returns the manifest of a service or a policy that an operation has made. */

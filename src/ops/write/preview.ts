@@ -95,6 +95,12 @@ async function comparePlans(
   const withChanges = await passes(context, draft, revision + 1);
   const dueActions = new Set(without.actions.map(nameOfAction));
   const waiting = new Set(without.blocked.map(nameOfBlocked));
+  // The write also starts the job of a database, which the draft does not.
+  const jobs = new Set<unknown>(
+    changes.flatMap(({ manifest, verdict }) => (manifest.isInternal && verdict === 'create' ? manifest.ids : [])),
+  );
+  const awaitsDatabase = ({ details, reason }: Blocked): boolean =>
+    reason === 'waiting_for_dependency' && [details?.['services']].flat().every((name) => jobs.has(name));
   const fresh = withChanges.actions.filter((action) => !dueActions.has(nameOfAction(action)));
   return {
     changes: [...changes.map(plannedOf), ...grants.changes.map(plannedGrant)],
@@ -106,7 +112,7 @@ async function comparePlans(
       reason,
     })),
     blocked: withChanges.blocked
-      .filter((one) => underWay.has(one.reason) || (!waiting.has(nameOfBlocked(one)) && !timers.has(one.reason)))
+      .filter((one) => underWay.has(one.reason) || (!waiting.has(nameOfBlocked(one)) && !timers.has(one.reason) && !awaitsDatabase(one)))
       .map(({ key, reason, message }) => ({ key, reason, message })),
     due_anyway: withChanges.actions.filter((action) => dueActions.has(nameOfAction(action))).length,
     rollout: withChanges.blocked.some((one) => one.reason === rolloutReason),

@@ -4,6 +4,7 @@ import type { PruneResult } from '#model/backups/backups.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Backup, BackupRequest, BackupTarget, Service, VolumeOrder } from '#model/core/generated.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
@@ -96,6 +97,44 @@ class Cluster extends ModelCluster {
     return found.filter(({ severity, subject }) => severity !== 'notice' && subject.startsWith(of)).map(({ reason }) => reason);
   }
 }
+
+test("an image's volume is listed as not backed up while it is empty, and is backed up once it has data", () => {
+  const cluster = new Cluster({ run: { image: 'app:1', image_volumes: 'shop_db' } });
+  const source = volumeAt('shop_db', '/data');
+  const row = () => volumeRows(cluster.tables, new Map([['n1', [{ source, is_own: true }]]]))[0];
+  assert.deepEqual([cluster.tasks(), cluster.problems(), row()?.no_backups], [[], [], 'its node has found no data in it yet']);
+  const [now, id = ''] = [timestamp(cluster.nowMs), cluster.instances('db')[0]?.instance_id];
+  const written = { has_image_volumes: true, written_volumes: [source] };
+  cluster.put('instance-report', { state: 'ready', container_id: 'abcdef123456', reported_at: now, ...written }, 'n1', 'db', id);
+  cluster.put('node-report', { last_heartbeat: now }, 'n1');
+  cluster.copyReports();
+  cluster.run();
+  assert.deepEqual(cluster.orders()[0]?.volumes, [{ source, service: 'db' }]);
+  cluster.report();
+  assert.deepEqual([row()?.no_backups, !!row()?.backup_at], [undefined, true]);
+});
+
+test('each volume that no schedule backs up says why', () => {
+  const volumes = [
+    ...['data', 'cache', '/srv/media'].map((source, at) => ({ source, target: `/${at}` })),
+    { source: 'fonts', target: '/fonts', read_only: true },
+  ];
+  const cluster = new Cluster({ run: { image: 'app:1', volumes }, backup: { exclude: ['cache'] } });
+  const { access, spec = '' } = workloadOfService(cluster.tables.services.get('db')?.record ?? assert.fail(), nothingReserved);
+  cluster.put('grant', { service: 'db', access, spec_sha256: spec });
+  cluster.run();
+  const reports = new Map([['n1', [{ source: 'left', is_own: true }]]]);
+  const reasons = () => Object.fromEntries(volumeRows(cluster.tables, reports).map((row) => [row.volume, row.no_backups]));
+  assert.deepEqual(reasons(), {
+    '/srv/media': 'it is a bind mount, which is backed up only on request',
+    cache: 'it is excluded from backups',
+    data: undefined,
+    fonts: 'it is only read, or is not the current copy of any service',
+    left: 'no service uses it',
+  });
+  cluster.delete(cluster.key('backup-target', 'far'));
+  assert.equal(reasons()['data'], 'the cluster has no backup target');
+});
 
 test('a new slot is backed up at once, and its backup counts as verified only after its own order', () => {
   const cluster = new Cluster();

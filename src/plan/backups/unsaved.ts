@@ -1,12 +1,14 @@
 // Finds data that no schedule backs up, unless a user has opted out for it, and data for which `recover` would fail. Pure.
 import { dataVolumes, isMachineFile } from '#model/volumes/mounts.ts';
 import type { Service, Volume } from '#model/core/generated.ts';
+import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { copiesOf, databaseSuffix } from '#plan/volumes/copy-ids.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf, type SettingsTables } from './settings.ts';
-import { usedSourcesOf } from './slot-data.ts';
+import { sourcesOf, usedSourcesOf } from './slot-data.ts';
 
 /** Returns, by the name of each service with such data, why it has no backups or cannot be recovered. */
 export function unsavedData(
@@ -49,6 +51,41 @@ export function unsavedData(
     if (blocks.length > 0) found.set(service.name, [...(found.get(service.name) ?? []), ...blocks]);
   }
   return found;
+}
+
+/** Returns why no schedule backs up the volume `source` of a node; undefined if one does. `consumers`: the services that use it there. */
+export function whyNoBackups(
+  tables: SettingsTables & Pick<ClusterTables, 'instances' | 'services' | 'volumes'>,
+  { node, source }: { node: string; source: string },
+  consumers: readonly string[],
+): string | undefined {
+  const services = consumers.flatMap((name) => tables.services.get(name)?.record ?? []);
+  if (services.length === 0) return 'no service uses it';
+  if (services.every(({ kind }) => kind === 'job')) return 'only jobs use it';
+  if (services.some(({ run }) => networkDataOf(run).includes(source))) return 'it is on a network file system';
+  const writers = services.flatMap((service) =>
+    [...(tables.volumes.get(service.name)?.values() ?? [])]
+      .filter(({ record }) => record.node_id === node && usedSourcesOf(record, service).includes(source))
+      .map(({ record: volume }) => ({
+        service,
+        volume,
+        coverage: coverageOf(source, service, tables),
+        ...backupSettingsOf(service, tables),
+      })),
+  );
+  if (writers.some((one) => one.schedule && sourcesOf(tables, one).includes(source))) return undefined;
+  const writer = writers.find(({ coverage, isEnabled }) => isEnabled && coverage !== 'excluded');
+  if (writers.length === 0) {
+    const instances = services.flatMap(({ name }) => [...(tables.instances.get(name)?.values() ?? [])]);
+    const isWritten = instances.some(({ record }) => record.node_id === node && record.written_volumes?.includes(source));
+    // A volume of an image enters the record of its slot with its first file.
+    if (volumePrefixOf(source) !== undefined && !isWritten) return 'its node has found no data in it yet';
+    return 'it is only read, or is not the current copy of any service';
+  }
+  if (!writer) return 'it is excluded from backups';
+  if (isMachineFile(source) || isSingleFile(source, writer.service.run)) return 'it is a single file';
+  if (!writer.schedule) return 'the cluster has no backup target';
+  return writer.coverage === 'undecided' ? 'it is a bind mount, which is backed up only on request' : 'slot 0 has the same data';
 }
 
 function whyUnsaved({ kind, run }: Service, source: string) {

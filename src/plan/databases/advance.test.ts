@@ -402,6 +402,50 @@ test('if an app is written with the previous URL, the rotation fails while the s
   assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['2 3', 'failed']);
 });
 
+/** Starts a rollout of `web` to app:2 that stays unfinished, then a rotation. `settle` checks that no instance loses its password. */
+function rotatingDuringRollout(update: Service['update'] = {}) {
+  const cluster = clusterWithApps([serviceOf('web', { replicas: 2, update })]);
+  const previous = cluster.instances('web').map(({ instance_id: id }) => id);
+  /** An instance keeps the URL with which it has started. */
+  const urls = new Map<string, string | undefined>();
+  const check = (): void => {
+    for (const { instance_id: id, run } of cluster.assignments('web')) if (!urls.has(id)) urls.set(id, run?.secrets?.[0]?.version?.[0]);
+    const running = cluster.instances('web').filter(({ state }) => state !== 'gone');
+    if (currentIn(cluster).startsWith('4')) assert.deepEqual(new Set(running.map(({ instance_id: id }) => urls.get(id))), new Set(['3']));
+  };
+  const settle = () => cluster.settle(200, check);
+  check();
+  cluster.becomesReady = ({ instance_id: id, service }) => service !== 'web' || previous.includes(id);
+  const web = serviceIn(cluster, 'web');
+  cluster.put('service', { ...web, run: { ...web.run, image: 'app:2' } });
+  settle();
+  assert.ok(cluster.assignments('web').some(({ run }) => run?.image === 'app:2'));
+  requestRotation(cluster);
+  settle();
+  assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['2 3', undefined]);
+  return { cluster, settle };
+}
+
+test('a rotation during a rollout keeps the new image, and the previous password until no instance of either revision has it', () => {
+  const { cluster, settle } = rotatingDuringRollout();
+  cluster.becomesReady = () => true;
+  settle();
+  assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['4 3', 'done']);
+  assert.deepEqual(
+    cluster.assignments('web').map(({ run }) => run?.image),
+    ['app:2', 'app:2'],
+  );
+});
+
+test('if the rollout that a rotation meets fails or is rolled back, the server still accepts the previous password', () => {
+  for (const update of [{ auto_rollback: false }, { auto_rollback: true }]) {
+    const { cluster, settle } = rotatingDuringRollout(update);
+    cluster.pass(86_400);
+    settle();
+    assert.deepEqual([currentIn(cluster), changeIn(cluster).outcome], ['2 3', 'failed']);
+  }
+});
+
 test('the controller renews a grant only for a version that the grant names, and rotates no database that the server lacks', () => {
   const cluster = clusterWithApps([serviceOf('web', { run: { image: 'app:1', network: 'host' } })], true);
   const grant = cluster.tables.grants.get('web') ?? assert.fail();

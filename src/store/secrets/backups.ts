@@ -4,9 +4,13 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
 import type { Vault } from './vault.ts';
 
-/** Returns the keys of a repository's target, and its password. Throws as `targetKeysOf`. */
-export async function openRepository(vault: Vault, { path, target }: BackupRepository): Promise<TargetKeys & { password: string }> {
-  return { ...(await targetKeysOf(vault, target)), password: await vault.repositoryPassword(path) };
+/** Returns the keys of a repository's target, or else the given ones, and its password. Throws as `targetKeysOf`. */
+export async function openRepository(
+  vault: Vault,
+  { path, target }: BackupRepository,
+  keys?: TargetKeys,
+): Promise<TargetKeys & { password: string }> {
+  return { ...(keys ?? (await targetKeysOf(vault, target))), password: await vault.repositoryPassword(path) };
 }
 
 /** Returns the keys of a target. Throws `not_found` without them, and as `Vault.value`. */

@@ -87,6 +87,7 @@ function Change({ change, problem, server, stack }: Server) {
   return (
     <div role="status">
       <Notice tone={tone} title={<Sentence text={text} />}>
+        {record?.cancelled && record.outcome === undefined && <p>A user has asked to cancel it. The controller has not ended it yet.</p>}
         {record?.output && <Output label="Output of the change" text={record.output.join('\n')} />}
         {record && record.outcome !== 'done' && !record.cancelled && (
           <div>
@@ -124,7 +125,7 @@ function ServerActions(one: Server) {
           changes={consumersOf(one).map((name) => ({
             subject: `service/${name}`,
             action: 'update',
-            notes: ['it restarts with a new password'],
+            notes: ['it gets a new password, and restarts if it is running'],
           }))}
           command={ctl('db', 'rotate', server)}
         />

@@ -4,8 +4,7 @@ import { useLocation } from 'wouter';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change, Difference } from '#dashboard/ui/changes.tsx';
-import { CheckField } from '#dashboard/ui/fields.tsx';
-import { Field } from '#dashboard/ui/layout.tsx';
+import { CheckField, TextField } from '#dashboard/ui/fields.tsx';
 import { ctl, flags } from '#dashboard/ui/text.tsx';
 import type { OfService } from './service.ts';
 
@@ -67,9 +66,7 @@ function Scale({ service: { name, stack, stopped, replicas: before = 1 } }: OfSe
       isIncomplete={!isValid || differences.length === 0}
       onOpen={() => setText(String(before))}
     >
-      <Field label="Instances">
-        <input type="number" min={0} required value={text} onChange={({ target }) => setText(target.value)} />
-      </Field>
+      <TextField label="Instances" type="number" min={0} required value={text} onChange={({ target }) => setText(target.value)} />
     </Action>
   );
 }

@@ -99,7 +99,10 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
       changes={[
         {
           ...change,
-          notes: [`its URL is ${before ? 'replaced, and ' : ''}stored as a secret that no user can read; afterwards, send a test`],
+          notes: [
+            'its URL is stored as a secret that no user can read',
+            before ? 'the new URL gets a test message first; if that fails, the channel stays as it is' : 'afterwards, send a test',
+          ],
         },
       ]}
       command={ctl('alert', 'add', name || 'NAME', ...flags({ format, from, to, delay: `${delayS}s` }))}
@@ -118,7 +121,7 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
       )}
       <TextField
         label="Delay in minutes"
-        hint={`A problem must last ${count(Number(minutes), 'minute')} until it gets an alert.`}
+        hint={`The alert comes ${count(Number(minutes), 'minute')} after a problem began, if it lasts or has returned, as with a second crash. It may come sooner with another problem's alert.`}
         type="number"
         min={0}
         required

@@ -48,7 +48,10 @@ export function BackupTargets() {
           keyOf={({ name }) => name}
           empty={
             <Empty title="Nothing is backed up yet">
-              <p>Once an operator adds a backup target, each volume and each database is backed up daily.</p>
+              <p>
+                Once an operator adds a backup target, databases and the data in volumes are backed up daily.{' '}
+                <Link href="/volumes">Volumes</Link> names those that are not, such as bind mounts.
+              </p>
             </Empty>
           }
           columns={[
@@ -75,11 +78,11 @@ function Tested({ message, warnings }: ResultOf<'testBackupTarget'>) {
   );
 }
 
-/** Tests the target once. */
-function Saved({ excluded, name }: ResultOf<'addBackupTarget'>) {
+/** Tests the target once, unless that came before it was saved. */
+function Saved({ excluded, name, tested }: ResultOf<'addBackupTarget'>) {
   const { data, error } = useQuery({
     queryKey: ['testBackupTarget', name],
-    queryFn: ({ signal }) => call('testBackupTarget', { name }, { signal }),
+    queryFn: ({ signal }) => tested ?? call('testBackupTarget', { name }, { signal }),
     staleTime: 'static',
     refetchInterval: false,
     meta: { watch: [] },
@@ -108,8 +111,8 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
   const force = leftBehind > 0 && isCopied;
   const canKeepKeys = before?.location === location;
   const keepKeys = canKeepKeys && accessKeyId + secretAccessKey + privateKey === '';
-  const replaced =
-    before && !keepKeys && type !== 'directory' ? ['its keys are replaced before the test; if they are wrong, backups fail'] : [];
+  const replaced = before && !keepKeys ? ', and its keys are replaced,' : '';
+  const first = type === 'directory' ? [] : [`it is saved${replaced} only after a controller has written and read a file there`];
   const note =
     type === 'directory'
       ? 'backups stay on the node that made them, so they survive neither its loss nor an intruder; S3 and SFTP do'
@@ -127,7 +130,7 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
       title={existing ? `Change the target ${name}` : 'Add a backup target'}
       operation="addBackupTarget"
       input={{ name, force, keepKeys, ...storage }}
-      changes={[{ ...change, notes: [...replaced, note] }]}
+      changes={[{ ...change, notes: [...first, note] }]}
       command={ctl(
         'backup',
         'target',

@@ -36,9 +36,18 @@ export function Registries() {
   );
 }
 
-const accepted = <Notice tone="good" title="The registry accepts the login" />;
+const accepted = (
+  <Notice tone="good" title="The registry accepts the login">
+    <p>
+      A controller has logged in. Only a deployment shows whether this user may pull its images, and whether the nodes reach the registry.
+    </p>
+  </Notice>
+);
 
 function LoginActions({ registry, stack }: Login) {
+  const notes = [
+    `running instances continue; new pulls have ${stack === undefined ? 'only the logins of their stacks' : 'only a login for all stacks'}`,
+  ];
   const common = { input: { registry, stack }, stack };
   return (
     <>
@@ -57,7 +66,7 @@ function LoginActions({ registry, stack }: Login) {
         look="danger"
         title={`Remove the login for ${registry}`}
         operation="logoutRegistry"
-        changes={[{ subject: `login for ${registry}`, action: 'delete', notes: ['running instances continue; new pulls have no login'] }]}
+        changes={[{ subject: `login for ${registry}`, action: 'delete', notes }]}
         command={ctl('registry', 'logout', registry, ...flags({ stack }))}
         {...common}
       />
@@ -70,7 +79,10 @@ function AddLogin({ logins }: { logins: readonly Login[] }) {
   const { bind, reset, values } = useFields({ registry: '', stack: own ?? '', username: '', password: '' });
   const [registry, stack] = [values.registry.trim().replaceAll(/^https?:\/\/|\/$/g, ''), values.stack || undefined];
   const exists = logins.some((one) => one.registry === registry && one.stack === stack);
-  const notes = [`it is for the images of ${stack === undefined ? 'all stacks' : `the stack ${stack}`}`];
+  const notes = [
+    `it is for the images of ${stack === undefined ? 'all stacks without a login of their own' : `the stack ${stack}`}`,
+    ...(exists ? ['the present login stays unless the registry accepts this one'] : []),
+  ];
   return (
     <Action
       label="Add a registry"

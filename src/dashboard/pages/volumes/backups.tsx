@@ -5,7 +5,8 @@ import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Field, Notice, Section } from '#dashboard/ui/layout.tsx';
+import { SelectField } from '#dashboard/ui/fields.tsx';
+import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { ctl, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
@@ -31,7 +32,7 @@ export function Backups({ service: only, warning }: { service?: string; warning?
         textOf={slotOf}
         empty={
           <Empty title="No backups yet">
-            <p>With a target, every volume is backed up daily.</p>
+            <p>With a target, the data in volumes is backed up daily. The list of volumes names the exceptions.</p>
             <Link href="/settings/backups">Add or test a backup target</Link>
           </Empty>
         }
@@ -76,20 +77,15 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
     onOpen: () => setChosen(snapshot),
     onClose: () => setChosen(undefined),
   });
-  const choice = (
-    <Field label="Backup">
-      <select value={snapshot} onChange={({ target }) => setChosen(target.value)}>
-        {snapshots.map(({ at, found_at: foundAt, id, readable_at: readableAt, verified_at: verifiedAt }) => (
-          <option key={id} value={id}>
-            {new Date(at).toLocaleString()}
-            {foundAt && ' (unconfirmed)'} · {id} {readableAt && (verifiedAt ? '· verified' : '· readable')}
-          </option>
-        ))}
-      </select>
-    </Field>
-  );
+  const options = snapshots.map(({ at, found_at: foundAt, id, readable_at: readableAt, verified_at: verifiedAt }) => ({
+    value: id,
+    label: [`${new Date(at).toLocaleString()}${foundAt ? ' (unconfirmed)' : ''}`, id, readableAt && (verifiedAt ? 'verified' : 'readable')]
+      .filter(Boolean)
+      .join(' · '),
+  }));
+  const choice = <SelectField label="Backup" options={options} value={snapshot} onChange={({ target }) => setChosen(target.value)} />;
   return (
-    <span className="row">
+    <>
       <Action
         label="Back up"
         title={`Back up ${slots}`}
@@ -124,6 +120,6 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
           </Action>
         </>
       )}
-    </span>
+    </>
   );
 }

@@ -33,7 +33,7 @@ export function Volumes() {
           { title: 'Node', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
           { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
           { title: 'Size', kind: 'number', cell: ({ size_bytes: size }) => <Amount of="memory_bytes" value={size} /> },
-          { title: 'Backup', kind: 'detail', cell: ({ backup_at: at }) => <Time at={at} /> },
+          { title: 'Backup', kind: 'detail', cell: backupOf },
           { title: 'Readable backup', kind: 'detail', cell: ({ readable_backup_at: at }) => <Time at={at} /> },
           { title: 'Actions', kind: 'actions', cell: actionOf },
         ]}
@@ -47,6 +47,16 @@ export function Volumes() {
 function actionOf(one: Volume) {
   if (one.is_own && !one.in_use && one.services.length === 0) return <Delete {...one} />;
   return one.is_own && one.data_of[0] !== undefined && <StartMove name={one.data_of[0]} from={one.node_id} />;
+}
+
+function backupOf({ backup_at: at, no_backups: why }: Volume) {
+  if (why === undefined) return at === undefined ? <span className="muted">None yet</span> : <Time at={at} />;
+  return (
+    <>
+      {at !== undefined && <Time at={at} />}
+      <p className="muted">Not backed up: {why}</p>
+    </>
+  );
 }
 
 function stateOf({ in_use: isUsed, mark }: Volume) {

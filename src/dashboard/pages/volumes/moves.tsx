@@ -4,7 +4,8 @@ import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Empty, Field, Section } from '#dashboard/ui/layout.tsx';
+import { SelectField } from '#dashboard/ui/fields.tsx';
+import { Empty, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { ctl, Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 import { Meter } from '#dashboard/ui/usage.tsx';
@@ -80,13 +81,7 @@ export function StartMove({ name, from }: { name: string; from: string }) {
       onOpen={() => setChosen(to)}
       onClose={() => setChosen(undefined)}
     >
-      <Field label="To node">
-        <select value={to} onChange={({ target }) => setChosen(target.value)}>
-          {nodes.map((id) => (
-            <option key={id}>{id}</option>
-          ))}
-        </select>
-      </Field>
+      <SelectField label="To node" options={nodes} value={to} onChange={({ target }) => setChosen(target.value)} />
     </Action>
   );
 }

@@ -11,7 +11,7 @@ export function plainText(text: string, longest: number): string {
   return (line.length > longest ? `${line.slice(0, longest - 1)}…` : line).toWellFormed();
 }
 
-const isTest = (alert: Alert): boolean => alert.firing_count + alert.resolved_count === 0;
+export const isTest = (alert: Alert): boolean => alert.firing_count + alert.resolved_count === 0;
 
 /** Returns the title of an alert. Its only variable parts are the cluster's id and numbers. */
 export function alertTitle(cluster: string, alert: Alert): string {

@@ -3,7 +3,7 @@
 // delay apart. The size of the state is bounded. One node takes only a few of its places, and services never all.
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
-import { timestamp } from '#model/core/time.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { plainText } from './alert-texts.ts';
 import { type ClusterProblem, recordOfSubject } from './problem.ts';
 
@@ -31,7 +31,7 @@ export interface AlertInput {
   id: string;
 }
 
-/** How long a problem must last by default. */
+/** The default time from the beginning of a problem to its alert. */
 export const defaultDelayS = 60;
 
 /** The first three are limits of the schema. */
@@ -111,7 +111,11 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
   };
   if (resolved.length + newFor(delayMs).length === 0) return { memory, state };
   // What follows from a problem begins a little later, and belongs in the same alert.
-  const firing = newFor(delayMs / 2);
+  const firing = newFor(delayMs / 2).map((one) => {
+    // A problem that has returned, such as a crash, knows only its latest beginning.
+    const beganMs = Math.round(nowMs - now + (seen.get(one.key)?.firstMs ?? now));
+    return beganMs < (parseTimestamp(one.since) ?? 0) ? { ...one, since: timestamp(beganMs) } : one;
+  });
   for (const { key, reason, severity, subject } of firing) open.set(key, { key, subject, severity, reason });
   const pending = {
     id,
@@ -127,6 +131,11 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
 /** Returns the alert to send now: a requested test, which lists nothing, or else the pending alert. */
 export function nextAlert({ test_id: id }: AlertChannel, state: AlertState, isRetryDue: boolean, nowMs: number): Alert | undefined {
   if (id === undefined || id === state.test_id) return isRetryDue ? state.pending : undefined;
+  return testAlert(id, nowMs);
+}
+
+/** Returns the message that tests a channel. */
+export function testAlert(id: string, nowMs: number): Alert {
   return { id, at: timestamp(nowMs), firing: [], firing_count: 0, resolved: [], resolved_count: 0 };
 }
 

@@ -4,6 +4,8 @@ import { mountedVolumes, runOfSlot, slotSuffix } from '#model/volumes/mounts.ts'
 import type { Run } from '#model/core/generated.ts';
 import { isImageVolume, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { agesOf, type BackupAges } from '#plan/backups/findings.ts';
+import type { SettingsTables } from '#plan/backups/settings.ts';
+import { whyNoBackups } from '#plan/backups/unsaved.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 
@@ -19,9 +21,12 @@ export interface VolumeRow extends BackupAges, Partial<Pick<NodeVolume, 'mark' |
   data_of: string[];
   /** Whether the cluster has created it; absent if the agent has not answered. */
   is_own?: boolean;
+  /** Why no schedule backs it up; absent if one does. */
+  no_backups?: string;
 }
 
-type Tables = Pick<ClusterTables, 'assignments' | 'backups' | 'revisions' | 'services' | 'statuses' | 'volumes'>;
+type Tables = SettingsTables &
+  Pick<ClusterTables, 'assignments' | 'backups' | 'instances' | 'revisions' | 'services' | 'statuses' | 'volumes'>;
 
 /** Returns one row for each volume on each node. `reports`: by node; absent for a node that has not responded. */
 export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly NodeVolume[]>): VolumeRow[] {
@@ -75,6 +80,8 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     row.data_of.sort();
     const backups = row.data_of.flatMap((id) => backupsBySlot.get(id) ?? []);
     Object.assign(row, agesOf(backups.filter(({ sources }) => sources.includes(row.volume))));
+    const why = whyNoBackups(tables, { node: row.node_id, source: row.volume }, row.services);
+    if (why !== undefined) row.no_backups = why;
   }
   return [...rows.values()].sort((a, b) => compareTexts(a.volume, b.volume) || compareTexts(a.node_id, b.node_id));
 }

@@ -1,0 +1,62 @@
+// Says in plain words what a change does to managed databases. Pure.
+// Guarantees: a field counts as internal only if nothing but the service's `databases` changes it.
+import { updateSettingsOf } from '#model/apps/defaults.ts';
+import type { SecretUse, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { marker } from '#model/databases/marker.ts';
+import { requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
+import { jobNameOf, sqlNameOf } from './records.ts';
+import { restartsForPassword } from './rotation-steps.ts';
+
+/** Returns the database that a job of `databaseJobOf` creates, in words. */
+export function databaseTitleOf({ metadata, run }: Service): string {
+  return `database ${run?.env?.['DATABASE']} on the server ${metadata?.[marker]?.split('/')[0]}`;
+}
+
+function hasVariable(service: Service | undefined, name: string): boolean {
+  const { env, secrets = [] } = service?.run ?? {};
+  return [env, ...secrets.map(({ variables }) => variables)].some((one) => one && Object.hasOwn(one, name));
+}
+
+/** Returns a sentence for each database that a service gets or loses. Without `before`, the service is new. */
+export function describeDatabases(before: Service | undefined, after: Service): string[] {
+  const [had, has] = [before ? requestedDatabasesOf(before) : [], requestedDatabasesOf(after)];
+  const missingIn = (others: typeof has, from: typeof has) => from.filter((one) => !others.some((other) => sameJson(one, other)));
+  const restarts = before !== undefined && restartsForPassword(after) && !updateSettingsOf(after).paused;
+  const named = (one: (typeof has)[number]): string => `the database ${sqlNameOf(one)} on the server ${one.server}`;
+  return [
+    ...missingIn(has, had).map((one) => `it ${restarts ? 'restarts without' : 'loses'} ${one.env}; ${named(one)} stays, with its data`),
+    ...missingIn(had, has).map(
+      (one) =>
+        `it ${restarts ? 'restarts with' : 'gets'} ${one.env}, the connection string of ${named(one)}${hasVariable(before, one.env) ? ', in place of its present value' : ''}`,
+    ),
+  ];
+}
+
+/** Returns a test for the JSON paths of those differences of a service that only follow from its `databases`. */
+export function followsFromDatabases(before: Service | undefined, after: Service): (path: string) => boolean {
+  const replaced = requestedDatabasesOf(after).flatMap(({ env }) => (hasVariable(before, env) ? env : []));
+  /** The secret with the environment variables of a stack's service loses those that a database replaces, and may vanish. */
+  const withoutReplaced = (use: SecretUse): unknown[] => {
+    if (!use.variables || replaced.length === 0) return [use];
+    return Object.entries(use.variables).filter(([name]) => !replaced.includes(name));
+  };
+  const sides = [before, after].map((service) => {
+    const requests = service ? requestedDatabasesOf(service) : [];
+    const uses = service?.run?.secrets ?? [];
+    const isUrl = uses.map((use) => requests.some((one) => one.env === use.env && urlSecretOf(one).name === use.name));
+    const jobs = requests.map(jobNameOf);
+    return {
+      isUrl,
+      secrets: uses.flatMap((use, at) => (isUrl[at] ? [] : withoutReplaced(use))),
+      after: service?.after?.filter((job) => !jobs.includes(job)) ?? [],
+    };
+  });
+  const isOtherwiseSame = (field: 'after' | 'secrets'): boolean => sameJson(sides[0]?.[field], sides[1]?.[field]);
+  return (path) => {
+    const [, field, at] = /^\$\.(after|databases|run\.secrets)(?:\[(\d+)\]|$)/.exec(path) ?? [];
+    if (field === undefined) return false;
+    if (field !== 'run.secrets') return field === 'databases' || isOtherwiseSame('after');
+    return isOtherwiseSame('secrets') || (at !== undefined && sides.every(({ isUrl }) => isUrl[Number(at)] ?? true));
+  };
+}

@@ -44,7 +44,7 @@ test('so has each command in the errors and notes of operations', () => {
   const exclude = ['**/*.test.ts', '**/testing/**', '**/install/**'];
   const commands = globSync('{src/plan,src/ops,src/store,controller}/**/*.ts', { cwd: root, exclude }).flatMap((file) => {
     const code = readFileSync(`${root}/${file}`, 'utf8').replaceAll(/^\s*(\/\/|\/?\*).*/gm, '');
-    // An expression stands for a name. A command whose verb or kind is computed is unknown here.
+    // An expression counts as a name. A command whose verb or kind is computed is unknown here.
     const texts = code.replaceAll(/(?<!\w)\$\{[^{}]*\}/g, 'x').match(/photoncloud-ctl (?!(delete )?x\b)[a-z][^`'"\n<\\)$]*/g) ?? [];
     return texts.flatMap((text) => splitCode(text).filter((part) => part.startsWith('photoncloud-ctl ')));
   });

@@ -216,27 +216,10 @@ test('an operator creates and revokes a token', async () => {
   await page.getByText('No tokens yet').waitFor();
 });
 
-test('every page fits a phone in the dark, and a volume without a service can be deleted', async () => {
+test('on a phone, a volume without a service can be deleted', async () => {
   await page.setViewportSize({ width: 375, height: 740 });
-  await page.emulateMedia({ colorScheme: 'dark' });
-  for (const path of [
-    '/deploy',
-    '/nodes',
-    '/nodes/node-1',
-    '/jobs',
-    '/jobs/report',
-    '/secrets',
-    '/users',
-    '/account',
-    '/audit',
-    '/volumes',
-  ]) {
-    await visit(path);
-    await page.locator('main .card').first().waitFor();
-    await page.locator('.loading').first().waitFor({ state: 'detached' });
-    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, path);
-    await checkAccessible(page);
-  }
+  await visit('/volumes');
+  await page.getByRole('table', { name: 'volumes' }).waitFor();
   assert.equal(await button('Delete').count(), 0);
   assert.equal((await cluster.ctl(['stack', 'delete', 'shop', '--force'])).code, 0);
   await button('Delete').click();

@@ -3,7 +3,7 @@ import { useParams } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Loaded, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { Paragraph, Status, wordsOf } from '#dashboard/ui/text.tsx';
+import { Output, Paragraph, Status, wordsOf } from '#dashboard/ui/text.tsx';
 
 const topics = [
   ['store', 'Store'],
@@ -15,6 +15,22 @@ const topics = [
 
 const tones = { fail: 'bad', warn: 'warn', pass: 'good' } as const;
 const order = Object.keys(tones);
+
+const longest = 400;
+
+/** A finding can name every service. */
+function Message({ text }: { text: string }) {
+  if (text.length <= longest) return <Paragraph text={text} />;
+  return (
+    <>
+      <Paragraph text={`${text.slice(0, longest)}…`} />
+      <details>
+        <summary>Show all</summary>
+        <Output label="The whole finding" text={text} />
+      </details>
+    </>
+  );
+}
 
 export default function Checks() {
   const { tab } = useParams();
@@ -43,7 +59,7 @@ export default function Checks() {
                 title: 'Finding',
                 cell: ({ advice, message }) => (
                   <>
-                    <Paragraph text={message} />
+                    <Message text={message} />
                     {advice && <Paragraph className="muted" text={advice} isAdvice isReported />}
                   </>
                 ),

@@ -210,7 +210,8 @@ function Instances({ node }: { node: string }) {
         {() => (
           <Table
             label="instances"
-            rows={own}
+            first={10}
+            rows={own.toSorted((a, b) => Number(b.state === 'unhealthy') - Number(a.state === 'unhealthy'))}
             keyOf={keyOf}
             textOf={(one) => `${keyOf(one)} ${one.state}`}
             columns={[

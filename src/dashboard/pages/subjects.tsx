@@ -147,10 +147,9 @@ export function Subject({ subject }: { subject: string }) {
 }
 
 export const severities = { critical: 'bad', warning: 'warn', notice: 'idle' } as const;
-const firstProblems = 5;
 
-export function Problems({ problems }: { problems: ResultOf<'listProblems'> }) {
-  const [limit, setLimit] = useState(firstProblems);
+export function Problems({ problems, first = 5 }: { problems: ResultOf<'listProblems'>; first?: number }) {
+  const [limit, setLimit] = useState(first);
   return (
     <ul className="card list">
       {problems.slice(0, limit).map(({ subject, severity, since, message, advice, is_reported: isReported }) => (

@@ -3,6 +3,7 @@ import { useEffect, useState } from 'react';
 import { call, statusOf } from '#dashboard/api/client.ts';
 import type { InputOf, ProgressOf } from '#dashboard/api/types.ts';
 import { printable } from '#dashboard/ui/text.tsx';
+import { saveFile } from '#dashboard/ui/values.ts';
 
 export type Selection = InputOf<'readLogs'>;
 
@@ -94,8 +95,6 @@ export async function download(input: Selection, name: string, onCount: (lines: 
   };
   // Only a search includes previous instances.
   const { failed } = await call('readLogs', { ...input, since: input.since ?? '1970-01-01T00:00:00Z' }, { onProgress, signal });
-  const href = URL.createObjectURL(new Blob([...parts, ...texts], { type: 'text/plain' }));
-  Object.assign(document.createElement('a'), { href, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+  saveFile(name, new Blob([...parts, ...texts], { type: 'text/plain' }));
   return !failed && !hasGap;
 }

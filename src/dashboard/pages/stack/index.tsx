@@ -61,7 +61,7 @@ export function Stack() {
       actions={(worst || record) && <StackActions stack={stack} services={all} />}
     >
       {error && <Failure error={error} />}
-      {problems && problems.length > 0 && <Problems problems={problems} />}
+      {problems && problems.length > 0 && <Problems problems={problems} first={2} />}
       <Loaded query={services}>{() => <Loaded query={records}>{() => content}</Loaded>}</Loaded>
     </Page>
   );

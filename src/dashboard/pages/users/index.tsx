@@ -25,6 +25,7 @@ export function Users() {
     <Page title="Users" summary="The logins of users and pipelines" actions={<Invite />}>
       <LoadedTable
         label="users"
+        first={10}
         query={users}
         keyOf={({ name }) => name}
         textOf={({ name, roles, state }) => `${name} ${state} ${describeRoles(roles)}`}

@@ -19,6 +19,7 @@ export function Volumes() {
     <Page title="Volumes" summary="Data moves with its service, and stays after the service is deleted">
       <LoadedTable
         label="volumes"
+        first={10}
         query={volumes}
         keyOf={({ volume, node_id: node }) => `${node} ${volume}`}
         textOf={({ volume, node_id: node, services }) => [volume, node, ...services].join(' ')}
@@ -28,7 +29,7 @@ export function Volumes() {
           </Empty>
         }
         columns={[
-          { title: 'Volume', cell: ({ volume }) => <strong className="clipped">{printable(volume)}</strong> },
+          { title: 'Volume', cell: ({ volume }) => <strong className="long">{printable(volume)}</strong> },
           { title: 'State', kind: 'detail', cell: stateOf },
           { title: 'Node', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
           { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },

@@ -124,7 +124,7 @@ class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #stop = new AbortController();
   readonly #sources = new Map<string, Source>();
-  /** After an outage, thousands of instances can be gone. */
+  /** After an outage, thousands of instances can have been removed. */
   readonly #endedReads = new PQueue({ concurrency: 2 });
   readonly #saves = new PQueue({ concurrency: 1 });
   #timers: Timer[] = [];
@@ -366,7 +366,7 @@ class Forwarder {
     return this.#loss && Math.abs(this.#options.clock.now() - this.#loss.atMs) < lossShownMs ? this.#loss.problem : undefined;
   }
 
-  /** Saves the positions and the last loss if they have changed, and forgets the sources that are gone and sent. Never rejects. */
+  /** Saves the positions and the last loss if they have changed, and forgets the sources that are removed and sent. Never rejects. */
   async #save(): Promise<void> {
     const { files, log, paths } = this.#options;
     for (const [name, { isGone, read, reader, sent }] of this.#sources)

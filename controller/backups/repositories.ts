@@ -46,7 +46,7 @@ export class Repositories {
   readonly #pruning = new PQueue({ concurrency: 4 });
   /** An archive gets no WAL meanwhile, so it must not wait for the prunes of dumps. */
   readonly #pruningArchives = new PQueue({ concurrency: 4 });
-  /** A target that does not answer must not delay backups. */
+  /** A target that does not respond must not delay backups. */
   readonly #testing = new PQueue({ concurrency: 2 });
 
   constructor(options: RepositoriesOptions) {

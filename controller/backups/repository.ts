@@ -51,7 +51,7 @@ export class Repository {
       const response = await this.#full({ ...request, path });
       const body = await contentOf(response);
       if (response.status === 200) return body;
-      throw new PhotonError('process_failed', `the controller's rclone answered ${response.status} to ${request.method} of a file`);
+      throw new PhotonError('process_failed', `the controller's rclone responded with ${response.status} to ${request.method} of a file`);
     };
     await send({ method: 'POST', headers: { 'content-length': String(content.length) }, body: Readable.from([content]) });
     if (!content.equals(await send({ method: 'GET' }))) throw new PhotonError('process_failed', 'the target has changed a file');

@@ -167,7 +167,7 @@ test('a service does not hide that its crashes are unknown, and the overview doe
   await region('Past problems').getByText('has a gap').waitFor();
 });
 
-test('a request that fails is not shown as no problems, even after an answer without any', async () => {
+test('a request that fails is not shown as no problems, even after a response without any', async () => {
   const path = `**${operationPath('listProblems')}`;
   await page.route(path, (route) => route.fulfill({ json: [] }));
   await page.goto(api.url());

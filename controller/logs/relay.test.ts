@@ -38,7 +38,7 @@ test('only an operator sets a receiver that accepts a line, and a node neither l
   const credentials = async () => ({ certPem: certPem + issuing.certPem, keyPem, bundlePem: root.certPem });
   const values: LogStream['values'] = [['1', 'hello']];
   const send = (stream: LogStream['stream']) => sendLogBatch({ ...api, nodeId: 'n', credentials, api: api.url() }, [{ stream, values }]);
-  assert.deepEqual(await waitFor('an answer', () => send({})), { problem: 'the cluster forwards no logs of this node' });
+  assert.deepEqual(await waitFor('a response', () => send({})), { problem: 'the cluster forwards no logs of this node' });
   await api.put(keyOf('demo', 'node', 'n'), { node_id: 'n', ip: '127.0.0.1' });
   await assert.rejects(send({ node: 'other' }), /stream is invalid/);
   assert.deepEqual(await send({ service: 'web' }), {});

@@ -1,6 +1,6 @@
 // Passes the logs of nodes on to the cluster's receiver (ADR 42).
 // Guarantees: a node learns neither the URL nor the login, and its lines have its own id as the label `node`. Keeps at most one batch of
-// each node, and nothing after its answer.
+// each node, and nothing after its response.
 import { logReceiverSecret } from '#model/secrets/secrets.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';

@@ -76,9 +76,9 @@ export function plainText(text: string): string {
 
 export const mostTail = 100_000;
 export const longestGrep = 256;
-/** In one request for instances that are gone. */
+/** In one request for removed instances. */
 export const mostGoneNames = 100;
-/** In its answer. A job that runs each minute leaves 4,320 in three days. */
+/** In its response. A job that runs each minute leaves 4,320 in three days. */
 export const mostGone = 20_000;
 
 export const usagePath = '/v1/usage';

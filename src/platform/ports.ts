@@ -427,7 +427,7 @@ export interface SidecarAdmin {
   handOver(launch: Launch): Promise<void>;
   /** Handshakes refused since the last call; empty if the sidecar does not answer. */
   takeRefusals(): Promise<Refusal[]>;
-  /** Requests to services and routes since the last call; empty if the sidecar does not answer. */
+  /** Requests to services and routes since the last call; empty if the sidecar does not respond. */
   takeRequests(): Promise<CountedRequests[]>;
   /** The recent calls of an instance; undefined if the sidecar does not answer, or has not counted them. */
   countedCalls(service: string, instanceId: string): Promise<CallCount | undefined>;

@@ -27,7 +27,7 @@ async function fileOf(t: TestContext, mostBytes?: number) {
   return { file, path, read };
 }
 
-test('each resolution has the sums of its minutes, also after a restart, and a query gets only what it selects', async (t) => {
+test('each resolution has the sums of its minutes, even after a restart, and a query gets only what it selects', async (t) => {
   const { file, read } = await fileOf(t);
   for (const minute of [0, 1, 10])
     await file.add(startMs + minute * minuteMs, [node, of('shop-web', { memory_bytes: 5 }), of('blog-web', { requests: 7 })]);

@@ -28,7 +28,7 @@ export interface Caller {
   person: Person;
   /** Names the credential, and is no secret. */
   credential: string;
-  /** What a link of this person inherits. */
+  /** What a link of this user inherits. */
   holder: Holder;
   /** The address of the API, as the caller reaches it. */
   origin: string;

@@ -55,10 +55,7 @@ const stored = async <T>(kind: 'service' | 'stack', name: string) =>
 const compose = (tag: number, more = '') =>
   `services:\n  web:\n    image: localhost/web:${tag}\n    expose: [8080]\n    environment: { MODE: demo }\n${more}`;
 
-async function confirm(label: string): Promise<void> {
-  await dialog().getByRole('button', { name: label, exact: true }).click();
-  await dialog().waitFor({ state: 'detached' });
-}
+const confirm = (label: string) => submit(page, label);
 
 test('the editor marks a refused key at its line, and a file is deployed', async () => {
   await visit('/deploy?stack=shop');

@@ -76,7 +76,7 @@ test('VictoriaLogs gets each line in order, although it was down while the agent
     const all = await received();
     return all.length === 2 && all.some(({ hasEnded }) => hasEnded) ? all : undefined;
   });
-  // A receiver that exits may have stored a batch without an answer, and gets it again.
+  // A receiver that exits may have stored a batch without a response, and gets it again.
   for (const { numbers, hasEnded } of found) checkNumbers({ numbers: [...new Set(numbers)], hasEnded });
   assert.notDeepEqual(await query('{program="agent"} "could not forward logs"'), []);
   const { code, stdout } = await cluster.ctl(['log-forwarding', 'status']);

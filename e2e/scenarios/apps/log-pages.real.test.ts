@@ -75,7 +75,7 @@ test('without a search, the download has the previous instances too', async () =
   await page.getByText('The file has all that the nodes keep').waitFor();
 });
 
-test('a node that does not answer is named on the page and in the download', async () => {
+test('a node that does not respond is named on the page and in the download', async () => {
   await api.put(keyOf('demo', 'node', 'silent'), { node_id: 'silent', ip: '127.0.0.1' });
   await page.goto(`${api.url()}/stacks/shop/logs?search=fatal`);
   await page.getByText('could not ask silent').waitFor();

@@ -37,7 +37,7 @@ test('each controller knows a crash, its author and its problem after it was kil
   for (const one of cluster.controllers) await one.kill();
   for (const one of cluster.controllers) {
     one.start();
-    await waitFor('an answer', async () => (await cluster.ctl(['events', '--since', '1h', ...direct])).code === 0);
+    await waitFor('a response', async () => (await cluster.ctl(['events', '--since', '1h', ...direct])).code === 0);
     for (const flags of [[], direct]) {
       const events = await ctl('events', '--for', 'web', '--since', '1h', '--notable', ...flags);
       assert.match(events, /crashed .*code 139 \(SIGSEGV\).*the cart is broken/);

@@ -58,7 +58,7 @@ function addCreateCommand(group: Command): void {
     .addOption(new Option('--role <role>', 'its role (default with --personal: your roles)').choices(personRoles))
     .option('--stack <stack>', 'only for this stack; may be repeated (default: the whole cluster)', collect)
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '90d'))
-    .option('--name <name>', 'its name in the audit and in the list (default: made from its role)')
+    .option('--name <name>', 'its name in the audit log and in the list (default: made from its role)')
     .option('--personal', 'act as you, and end with your user (default: a token for a pipeline, which stays)', false)
     .run(async (context, { name, personal, role, stack: stacks, ttl: ttlMs }) => {
       const { ops, terminal } = context;

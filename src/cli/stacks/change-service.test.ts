@@ -91,7 +91,7 @@ test("an added domain and database restrict nothing else in an operator's own fi
   await expect(stack(['deploy', '-f', file, '--allow-host-access']), 0);
 });
 
-test('a database replaces the variable of the files, outlasts deployments, and can be taken away', async (t) => {
+test('a database replaces the variable of the files, outlasts deployments, and can be removed', async (t) => {
   const { context, deploy, service, stack } = await stackProject(t);
   await deploy(files());
   await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
@@ -114,7 +114,7 @@ test('a later deployment warns of a domain that lacks new access rules, and move
   assert.deepEqual([ports, extra, routes?.[1]], [{ http: 8080 }, undefined, { host: 'b.example.org' }]);
 });
 
-test('an attached database outlasts the deletion of its stack, stops a rename, and can be detached from a service that is gone', async (t) => {
+test('an attached database outlasts the deletion of its stack, stops a rename, and can be detached from a deleted service', async (t) => {
   const { context, deploy, file, record, service, stack, write } = await stackProject(t);
   await deploy(files());
   await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });

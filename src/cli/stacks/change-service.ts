@@ -1,5 +1,5 @@
 // env set|unset and domain add|remove|check: change one service so that later deployments of its stack keep it.
-// Guarantees: the value of a variable never comes from the arguments.
+// Guarantees: the value of an environment variable never comes from the arguments.
 import type { Command } from '@commander-js/extra-typings';
 import { positiveNumber, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';

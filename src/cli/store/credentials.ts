@@ -95,7 +95,7 @@ async function certificatesOf(context: DirectContext, user: string): Promise<Ent
   return (await readEntries(context, 'client-certificate')).filter(({ record }) => record.user === user);
 }
 
-/** Deletes the person's sessions and links with more roles: a certificate without a record would not end them. */
+/** Deletes the user's sessions and links with more roles: a certificate without a record would not end them. */
 async function loginsBeyond(context: CredentialsOptions, user: string, roles: RoleBinding[]): Promise<Write[]> {
   const all = await new Credentials(context).list();
   return all.filter(({ record }) => record.user === user && !includesRoles(roles, record.roles)).map(deletionOf);

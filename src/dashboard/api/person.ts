@@ -28,7 +28,7 @@ export function useLoginMethods() {
 /** False until the answer has arrived. Without `stack`: for the cluster, or for any stack of the person. */
 export function useMay(operation: OperationName, stack?: string): boolean {
   const input = { operation, ...(stack !== undefined && { stack }) };
-  // The answer changes only with the roles.
+  // The response changes only with the roles.
   const { data } = useQuery({
     queryKey: ['canI', input, queries.getQueryData(['whoAmI'])],
     queryFn: () => call('canI', input),

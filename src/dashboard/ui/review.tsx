@@ -49,7 +49,7 @@ export function useDryRun<N extends OperationName>(operation: N, input: InputOf<
   const settled = useSettled(text);
   const query = useQuery({
     queryKey: ['dryRun', name, settled, dialog !== undefined],
-    // The findings explain a refusal, so it is a part of the answer.
+    // The findings explain a refusal, so it is a part of the response.
     async queryFn({ signal }) {
       const events: StackEvent[] = [];
       const onProgress = (event: StackEvent) => events.push(event);

@@ -3157,7 +3157,7 @@ export interface Credential {
    */
   inviter?: {
     /**
-     * The user or pipeline, as in the audit.
+     * The user or pipeline, as in the audit log.
      */
     user: string;
     /**
@@ -3169,7 +3169,7 @@ export interface Credential {
      */
     sources: string[];
     /**
-     * The person's groups at the OIDC provider that gave the roles.
+     * The user's groups at the OIDC provider that gave the roles.
      *
      * @maxItems 256
      *
@@ -7258,7 +7258,7 @@ export interface Stack {
      */
     version: string;
     /**
-     * Their names. `SERVICE:NAME` is a variable of one service, which `env set` has given it.
+     * Their names. `SERVICE:NAME` is an environment variable of one service, which `env set` has given it.
      *
      * @maxItems 1024
      */
@@ -7474,7 +7474,7 @@ export interface ServiceOverrides {
      */
     server: string;
     /**
-     * The variable that gets the URL, with user and password.
+     * The environment variable that gets the URL, with user and password.
      */
     env: string;
     /**
@@ -7727,7 +7727,7 @@ export interface TlsReport {
  */
 export interface User {
   /**
-   * The name for the login, and in the audit.
+   * The name for the login, and in the audit log.
    */
   name: string;
   /**

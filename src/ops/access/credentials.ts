@@ -39,7 +39,7 @@ export interface ApiTokenOptions {
   stacks?: string[] | undefined;
   /** How long the token is valid; at most a year. */
   ttlMs: number;
-  /** Its name in the audit and in lists; by default made from its role. */
+  /** Its name in the audit log and in lists; by default made from its role. */
   name?: string | undefined;
 }
 
@@ -92,7 +92,7 @@ function rolesIn(role: PersonRole, stacks: readonly string[] = []): RoleBinding[
   return checkedRoles(stacks.length === 0 ? [{ role }] : stacks.map((stack) => ({ role, stack })));
 }
 
-/** `actorOf`: returns the name in the audit for the name of a token. No two tokens of one actor have the same name. */
+/** `actorOf`: returns the name in the audit log for the name of a token. No two tokens of one actor have the same name. */
 async function createToken(
   context: CredentialsContext,
   options: PersonalTokenOptions,

@@ -13,14 +13,14 @@ import type { Credentials } from '#store/access/credentials.ts';
 
 /** The context of operations on users and credentials. */
 export interface CredentialsContext extends OpContext {
-  /** A person's store has no access to these records, so they come with the person. `urls`: of the API, first the one in use. */
+  /** A user's store has no access to these records, so they come with the user. `urls`: of the API, first the one in use. */
   logins: { credentials: Credentials; holder: Holder; urls: () => Promise<string[]> };
 }
 
 /** A token, a session or a passkey, without its secret. */
 export interface CredentialSummary {
   id: string;
-  /** The actor in the audit: the name of a user, or `pipeline/NAME`. */
+  /** The actor in the audit log: the name of a user, or `pipeline/NAME`. */
   user: string;
   roles: RoleBinding[];
   /** The name of a token, the device of a passkey, or how a session logged in. */

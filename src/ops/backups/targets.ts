@@ -125,7 +125,7 @@ async function testRemote(context: SecretsContext, name: string, trial?: Trial):
   return { name, message: 'a controller has written a file there, and read it again', warnings: warning === undefined ? [] : [warning] };
 }
 
-/** Throws `api_unreachable` unless some node has the directory, and no node that answers lacks it. */
+/** Throws `api_unreachable` unless some node has the directory, and no node that responds lacks it. */
 async function findDirectory(context: AgentsContext, path: string): Promise<Omit<TestedBackupTarget, 'name'>> {
   const nodes = (await readRecords(context, 'node')).map(({ node_id: id }) => id);
   const query = { sources: [path], projects: [], directory: path };

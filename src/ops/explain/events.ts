@@ -96,7 +96,7 @@ export interface EventSelection extends PastFilter {
   grouped?: boolean | undefined;
 }
 
-/** Checks whether only a controller can answer, as the store has just the last hours. */
+/** Checks whether only a controller can respond, as the store has just the last hours. */
 export function needsController({ subject, ...range }: EventSelection): boolean {
   return Object.values(range).some((one) => one !== undefined && one !== false) || stackIn(subject) !== undefined;
 }

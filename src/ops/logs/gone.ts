@@ -23,7 +23,7 @@ export async function findGone(
   });
   const unanswered = [...(context.signal.aborted ? [] : errors)].map(([node_id, error]) => ({
     node_id,
-    message: `could not ask ${node_id} for instances that are gone: ${error.explain()}`,
+    message: `could not ask ${node_id} for removed instances: ${error.explain()}`,
   }));
   return { gone: nodes.flatMap((id) => answers.get(id) ?? []), unanswered };
 }

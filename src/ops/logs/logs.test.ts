@@ -68,7 +68,7 @@ test('if a node does not answer, it is unknown which instances are gone', async 
   assert.deepEqual(await read('web-old'), [false, 'unanswered', 'instance']);
 });
 
-test('a search also reads the previous instances of its range, one after another, and names a node that does not answer once', async () => {
+test('a search also reads the previous instances of its range, one after another, and names a node that does not respond once', async () => {
   const { agents, context } = await cluster({ a: ({ untilMs }) => (untilMs === undefined ? [[lineAt(1_000_000, 'now')]] : []) });
   const time = (run: number): string => timestamp(1000 * run);
   const runs = Array.from({ length: 300 }, (_, run) => run);

@@ -13,7 +13,7 @@ import type { LogSubject } from '#plan/logs/select-instances.ts';
 import { type LogEvent, LogMerger } from './merger.ts';
 import { LogReader } from './reader.ts';
 
-/** Selects the instances and the lines. With `grep`, `since` or `until`, instances that are gone are read too. */
+/** Selects the instances and the lines. With `grep`, `since` or `until`, removed instances are read too. */
 export interface LogsInput {
   /** Each is SERVICE, INSTANCE, stack/NAME, job-run/JOB/RUN or node/ID. */
   subjects: readonly string[];

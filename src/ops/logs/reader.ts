@@ -35,12 +35,12 @@ export interface ReaderOptions {
 }
 
 type NamedSubject = Extract<LogSubject, { name: string }>;
-/** With times if it is gone. */
+/** With times if it is removed. */
 type Found = PlacedInstance & Partial<GoneInstance>;
 
 const noneGone = 'no instance is gone. After a restart, an instance still has its earlier output: leave out --previous';
 const noneFound = 'no line matches. By default, nodes keep the last 16 to 32 MB of an instance, and for three days after its end';
-/** Of one node, for instances that are gone. */
+/** Of one node, for removed instances. */
 const mostOpen = 100;
 const againMs = 1000;
 /** An agent that sends nothing for so long delays the lines of other instances no more. */
@@ -55,7 +55,7 @@ export class LogReader {
   readonly #options: ReaderOptions;
   readonly #isMerged: boolean;
   readonly #reading = new Map<string, Promise<void>>();
-  /** Requests for instances that are gone, by node. */
+  /** Requests for removed instances, by node. */
   readonly #open = new Map<string, number>();
   #failed = false;
   #hasLines = false;

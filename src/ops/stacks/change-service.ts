@@ -1,6 +1,6 @@
 // Changes the environment variables, domains and databases of one service where the change lasts: in the record of its stack, which each
 // deployment adds to the compose files, or else in its own record.
-// Guarantees: no message has the value of a variable.
+// Guarantees: no message has the value of an environment variable.
 import type { Deployment, Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { serviceVariable } from '#model/stacks/rules.ts';
@@ -89,7 +89,7 @@ async function findLeftOverrides(context: ChangeContext, service: string): Promi
   return (await readRecords(context, 'stack')).find(({ overrides = {} }) => Object.hasOwn(overrides, service));
 }
 
-/** Removes domains and databases that the record of a stack keeps for a service that is gone. */
+/** Removes domains and databases that the record of a stack keeps for a deleted service. */
 async function* removeLeft(context: ChangeContext, read: Stack, name: string, changes: AllChanges, { dryRun }: DryRun): Changing {
   const before = read.overrides?.[name] ?? {};
   const isAdded = Object.values({ ...changes.variables, ...changes.domains, ...changes.databases }).some((one) => one !== null);
@@ -136,7 +136,7 @@ async function* changeInStack(
   const own = changedLists(service, before, changes) as ServiceOverrides;
   const overrides = overridesWith(all, name, own);
   checkChange('stack', [stack], { ...record, overrides });
-  // A database replaces a variable with its name.
+  // A database replaces an environment variable with its name.
   const replaced = names.filter((one) => ownField(changes.databases, one)).map((one) => [one, null] as const);
   const setVariables = Object.fromEntries(
     [...replaced, ...Object.entries(changes.variables)].map(([one, value]) => [serviceVariable(name, one), value]),

@@ -1,5 +1,5 @@
 // Decides about the names of users and tokens, and about changes of users. Pure.
-// Guarantees: a user's name is that of no other actor in the audit. The cluster keeps an admin.
+// Guarantees: a user's name is that of no other actor in the audit log. The cluster keeps an admin.
 import type { Credential, User } from '#model/core/generated.ts';
 import { sourceIdOf } from './credentials.ts';
 import { hasRole, type RoleBinding } from './person.ts';

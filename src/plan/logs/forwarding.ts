@@ -24,7 +24,7 @@ export interface LogReceiver {
 
 /** A batch is full with this many bytes of JSON. Its last line can add 400 KB. */
 export const batchBytes = 500_000;
-/** How long a receiver may take to answer. */
+/** How long a receiver may take to respond. */
 export const deliveryMs = 10_000;
 
 /** Loki's status while it blocks a tenant. It then keeps nothing. */

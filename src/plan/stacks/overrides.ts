@@ -89,5 +89,8 @@ export function overrideWarnings(
     return `${message}. To remove that: ${detach ?? `photoncloud-ctl domain remove ${name} ${hosts[0]}`}`;
   });
   const unused = variables.filter((one) => isServiceVariable(one) && isMissing(one.replace(/:.*/, '')));
-  return [...ofOverrides, ...unused.map((name) => `The files do not have the service of the variable ${name}, so none gets it`)];
+  return [
+    ...ofOverrides,
+    ...unused.map((name) => `The files do not have the service of the environment variable ${name}, so none gets it`),
+  ];
 }

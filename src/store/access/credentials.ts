@@ -64,7 +64,7 @@ const attempts = 8;
 export class Credentials {
   readonly users: Users;
   readonly #options: CredentialsOptions;
-  /** By person: logins in a loop would push other acts out of the audit. Direct logins count apart, so that no thief can use them up. */
+  /** By person: logins in a loop would push other acts out of the audit log. Direct logins count apart, so that no thief can use them up. */
   readonly #created: FailureLimit;
 
   constructor(

@@ -25,7 +25,7 @@ interface Reading {
 
 export const mostLines = 2000;
 const drawMs = 100;
-/** Also lets a person finish a word of a search. */
+/** Also lets a user finish a word of a search. */
 const startMs = 250;
 const retryMs = 2000;
 

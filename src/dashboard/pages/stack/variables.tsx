@@ -8,7 +8,7 @@ import type { OfStack } from './stack.ts';
 export default function StackVariables({ stack, services, record }: OfStack) {
   const variables = (record?.variables?.names ?? []).map((name): Variable => {
     const [service = '', own] = name.split(':');
-    // The service may be gone, so its own page is not enough to remove one.
+    // The service may be deleted, so its own page is not enough to remove one.
     return {
       name,
       allows: 'removal',

@@ -24,7 +24,7 @@ const types = {
   token: { title: 'API tokens', name: 'Name', list: 'listApiTokens', verb: 'revoke', end: 'revokeApiToken' },
 } as const;
 
-/** A name in the audit, with a link to its records there. */
+/** A name in the audit log, with a link to its records there. */
 export function Actor({ name }: { name: string }) {
   return <Link href={`/audit?actor=${encodeURIComponent(name)}`}>{printable(name)}</Link>;
 }

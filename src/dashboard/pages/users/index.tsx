@@ -88,7 +88,7 @@ function Invite() {
     >
       <TextField
         label="Name"
-        hint="For the login and the audit, such as anna or anna.meyer"
+        hint="For the login and the audit log, such as anna or anna.meyer"
         {...actorRule}
         value={name}
         onChange={({ target }) => setName(target.value.toLowerCase())}
@@ -157,7 +157,7 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           title={`Delete ${name}`}
           operation="deleteUser"
           input={{ name }}
-          changes={[{ subject, action: 'delete', notes: ['the audit keeps its records, and a new user can get this name'] }]}
+          changes={[{ subject, action: 'delete', notes: ['the audit log keeps its records, and a new user can get this name'] }]}
           command={ctl('user', 'delete', name)}
         />
       )}

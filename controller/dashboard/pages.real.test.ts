@@ -47,8 +47,8 @@ page.on('request', (request) => isStream(request) || open.add(request));
 page.on('requestfailed', (request) => open.delete(request));
 page.on('requestfinished', (request) => open.delete(request) && isOperation(request.url()) && sent.set(idOf(request), request));
 
-/** The texts of the page, without those that change by themselves and without the notices of failed requests. */
-const readTexts = `[...document.querySelectorAll('main *:not(time, time *, [role=log] *, [role=alert] *, .banner *, .u-legend *)')]
+/** The texts of the page, without those that change by themselves, the notices of failed requests, and the problems shown instead. */
+const readTexts = `[...document.querySelectorAll('main *:not(time, time *, [role=log] *, [role=alert] *, .banner *, .problem *, .u-legend *)')]
   .map((one) => [...one.childNodes].map((node) => (node.nodeType === Node.TEXT_NODE ? node.data : '')).join('').trim())
   .filter((text) => /\\w/.test(text))`;
 
@@ -65,6 +65,8 @@ async function quiet(held: readonly Route[] = []): Promise<void> {
 }
 
 async function load(address: string): Promise<void> {
+  // A request that the previous page begins while it closes never ends.
+  await page.evaluate('void (fetch = () => new Promise(() => {}))');
   await page.goto(api.url() + address, { waitUntil: 'commit' });
   open.clear();
   sent.clear();
@@ -156,7 +158,9 @@ test('while a request is pending or has failed, no page says what it would not s
       for (const state of ['pending', 'failed']) {
         await quiet(held);
         const wrong = new Set(
-          (await page.evaluate<string[]>(readTexts)).filter((text) => !texts.has(text) && !/^(Unknown|.*…)$/.test(text)),
+          (await page.evaluate<string[]>(readTexts)).filter(
+            (text) => !texts.has(text) && !texts.has(`https://${text}`) && !/^(Unknown|.*…)$/.test(text),
+          ),
         );
         if (wrong.size > 0) faults.push(`${address}, with ${id} ${state}, says: ${[...wrong].slice(0, 5).join(' | ')}`);
         await save(`${state} ${address} ${id.slice(0, 36)}`);

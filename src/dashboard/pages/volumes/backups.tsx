@@ -26,6 +26,7 @@ export function Backups({ service: only, warning }: { service?: string; warning?
     <Section title="Backups" note="Readable: the node has restored its files. Verified: its databases have opened too">
       <LoadedTable
         label="backups"
+        first={10}
         query={backups}
         isShown={({ service }) => (only ?? service) === service}
         keyOf={slotOf}

@@ -40,7 +40,9 @@ const sent = new Map<string, Request>();
 const loaded = new Map<string, { texts: Set<string>; responses: Map<string, { status: number; contentType: string; body: Buffer }> }>();
 
 const isOperation = (url: string): boolean => url.includes(operationPath(''));
-const idOf = (request: Request): string => `${request.url().split('/').at(-1)} ${request.postData()}`;
+/** Two parts of a page share a query, even if they order its fields differently. */
+const idOf = (request: Request): string =>
+  `${request.url().split('/').at(-1)} ${request.postData()?.slice(1, -1).split(',').sort().join() ?? null}`;
 const isStream = (request: Request): boolean => request.resourceType() === 'fetch' && /^(read-logs |.* null$)/.test(idOf(request));
 
 page.on('request', (request) => isStream(request) || open.add(request));
@@ -65,11 +67,11 @@ async function quiet(held: readonly Route[] = []): Promise<void> {
 }
 
 async function load(address: string): Promise<void> {
-  // A request that the previous page begins while it closes never ends.
-  await page.evaluate('void (fetch = () => new Promise(() => {}))');
-  await page.goto(api.url() + address, { waitUntil: 'commit' });
+  // The last requests of the previous page never end.
+  await page.goto('about:blank');
   open.clear();
   sent.clear();
+  await page.goto(api.url() + address);
   await page.locator('h1').waitFor();
 }
 

@@ -48,7 +48,7 @@ function createNode() {
       paths: { forwardedLogs: 'positions' },
       policy: { rules: () => state.policy },
       files: {
-        readAs: async (_path, parse) => (state.saved === '' ? undefined : parse(state.saved)),
+        readAs: async (_path, parse) => (state.saved === '' ? undefined : (parse(state.saved) ?? assert.fail('it counts as damaged'))),
         write: async (_path, text) => void Object.assign(state, { saved: text, writes: state.writes + 1 }),
       },
       logs: { read: async ({ query }, signal) => (state.hasFile ? output(query, signal) : undefined), gone: async () => [] },
@@ -149,6 +149,35 @@ test('a receiver with a small limit for bodies gets each line once and in order'
     assert.deepEqual([texts(), reasonsOf(forwarder)], [longLines(120), []]);
     await forwarder.close();
   }
+});
+
+test('an app whose lines are all refused costs few requests, and a minute later only refused lines are discarded again', async () => {
+  const { clock, start, state, texts, write } = createNode();
+  state.refusal = (streams) => (textsOf(streams).includes('long') ? deliveryOf(413) : undefined);
+  const forwarder = await start();
+  for (let second = 0; second < 30; second++) {
+    write(...Array.from({ length: 20 }, () => 'long'));
+    await clock.advance(1000);
+  }
+  assert.ok(state.requests < 150, `${state.requests} requests`);
+  await clock.advance(60_000);
+  write('one', 'long', 'three');
+  await clock.advance(10_000);
+  assert.deepEqual([texts(), reasonsOf(forwarder)], [['one', 'three'], ['logs_lost']]);
+  await forwarder.close();
+});
+
+test('forwarding that is enabled again starts from its new time, and the saved positions are no damaged file', async () => {
+  const { clock, pass, start, texts, write } = createNode();
+  const forwarder = await start();
+  await forwarder.follow(pass('running', {}));
+  write('between');
+  await clock.advance(5000);
+  await forwarder.follow(pass('running', { log_forwarding: { since: timestamp(clock.now()) } }));
+  write('after');
+  await clock.advance(5000);
+  assert.deepEqual(texts(), ['after']);
+  await forwarder.close();
 });
 
 test('a receiver that refuses everything loses no line, even if it recovers just before a test line', async () => {

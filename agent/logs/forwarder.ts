@@ -20,6 +20,7 @@ import {
   halvesOf,
   type LogStream,
   nanosecondsOf,
+  singleDiscards,
   stepAfter,
   testStream,
 } from '#plan/logs/forwarding.ts';
@@ -137,6 +138,8 @@ class Forwarder {
   #savedText = '';
   #failure: string | undefined;
   #loss: Saved['loss'];
+  /** By service, since `sinceMs` of the monotonic clock. */
+  #discards = { sinceMs: -Infinity, counts: new Map<string | undefined, number>() };
 
   constructor(options: ForwarderOptions, since: string) {
     this.#options = options;
@@ -145,9 +148,9 @@ class Forwarder {
 
   async start(): Promise<this> {
     const { clock, files, paths } = this.#options;
-    const parse = (text: string): { sources: Source[]; loss: Saved['loss'] } | undefined => {
+    const parse = (text: string): { sources: Source[]; loss?: Saved['loss'] } => {
       const { loss, since, sources } = JSON.parse(text) as Saved;
-      return since === this.since ? { sources: sources.map((one) => ({ ...one, read: one.sent, isBehind: true })), loss } : undefined;
+      return since === this.since ? { sources: sources.map((one) => ({ ...one, read: one.sent, isBehind: true })), loss } : { sources: [] };
     };
     const saved = await files.readAs(paths.forwardedLogs, parse);
     for (const one of saved?.sources ?? []) this.#sources.set(`${one.service}/${one.id}`, one);
@@ -320,7 +323,10 @@ class Forwarder {
     const { clock, log, random } = this.#options;
     const { signal } = this.#stop;
     for (let failures = 1; !signal.aborted; failures++) {
-      const { problem, step } = await this.#attempt(streams, failures === reportedAfterFailures);
+      const [counts, service] = [this.#recentDiscards(), streams[0]?.stream['service']];
+      const discards = counts.get(service) ?? 0;
+      const { problem, refused, step } = await this.#attempt(streams, discards, failures === reportedAfterFailures);
+      if (step === 'discard' && refused === 'all') counts.set(service, discards + 1);
       if (step === 'split') {
         const [first, second] = halvesOf(streams);
         return (await this.#deliver(first)) && this.#deliver(second);
@@ -339,8 +345,18 @@ class Forwarder {
     return false;
   }
 
+  #recentDiscards(): Map<string | undefined, number> {
+    const nowMs = this.#options.clock.monotonic();
+    if (nowMs - this.#discards.sinceMs >= singleDiscards.perMs) this.#discards = { sinceMs: nowMs, counts: new Map() };
+    return this.#discards.counts;
+  }
+
   /** Sends a batch. If the receiver refuses its lines, sends a test line and the batch again. Never rejects. */
-  async #attempt(streams: readonly LogStream[], logsErrors: boolean): Promise<Delivery & { step: ReturnType<typeof stepAfter> }> {
+  async #attempt(
+    streams: readonly LogStream[],
+    discards: number,
+    logsErrors: boolean,
+  ): Promise<Delivery & { step: ReturnType<typeof stepAfter> }> {
     const { clock, log, send } = this.#options;
     const push = (some: readonly LogStream[]): Promise<Delivery> =>
       send(some).catch((err: unknown) => {
@@ -350,7 +366,7 @@ class Forwarder {
       });
     for (let isTested = false; ; isTested = true) {
       const delivery = await push(streams);
-      const step = stepAfter(delivery, streams, isTested);
+      const step = stepAfter(delivery, streams, { discards, isTested });
       if (step !== 'test') return { ...delivery, step };
       const test = await push([testStream(clock.now())]);
       if (test.problem !== undefined) return { ...test, step: 'retry' };

@@ -10,11 +10,9 @@ import type { Part, PassResult } from '#agent/core/part.ts';
 
 type BootEventsOptions = Pick<AgentInterfaces, 'facts' | 'files' | 'log'> & { paths: AgentPaths };
 
-function parseBoot(text: string): SavedBoot | undefined {
+function parseBootId(text: string): string | undefined {
   const value: unknown = JSON.parse(text);
-  return isObject(value) && typeof value['boot_id'] === 'string'
-    ? { boot_id: value['boot_id'], is_running: value['is_running'] === true }
-    : undefined;
+  return isObject(value) && typeof value['boot_id'] === 'string' ? value['boot_id'] : undefined;
 }
 
 /** Compares the machine's boot with the one that the previous run of the agent has saved. */
@@ -23,8 +21,11 @@ export class BootEvents implements Part {
   readonly #events: EventRecorder;
   /** Until the first pass. */
   #previous: SavedBoot | undefined;
-  /** Undefined until this run has saved the boot. */
-  #isSavedAsRunning: boolean | undefined;
+  #savedId: string | undefined;
+  /** Whether the file `running` exists. A stop removes it, which needs no free space. */
+  #isSavedAsRunning = false;
+  /** Until then, the files describe an earlier boot that is still to be reported. */
+  #isReported = false;
 
   constructor(options: BootEventsOptions, events: EventRecorder) {
     this.#options = options;
@@ -32,27 +33,34 @@ export class BootEvents implements Part {
   }
 
   async start(): Promise<void> {
-    this.#previous = await this.#options.files.readAs(this.#options.paths.boot, parseBoot);
+    const { facts, files, paths } = this.#options;
+    this.#savedId = await files.readAs(paths.boot, parseBootId);
+    this.#isSavedAsRunning = (await files.read(paths.running)) !== undefined;
+    this.#isReported = this.#savedId === facts.bootId;
+    if (this.#savedId !== undefined) this.#previous = { boot_id: this.#savedId, is_running: this.#isSavedAsRunning };
   }
 
   async follow({ snapshot: { isShuttingDown, nodeId, trustLevel }, work }: PassResult): Promise<void> {
     this.#events.note(rebootEvents(this.#previous, this.#options.facts.bootId, nodeId, work));
     this.#previous = undefined;
-    if (trustLevel === 'trusted' || this.#isSavedAsRunning) await this.#save(!isShuttingDown);
+    this.#isReported ||= trustLevel === 'trusted';
+    await this.#save(!isShuttingDown);
   }
 
-  async close(): Promise<void> {
-    if (this.#isSavedAsRunning) await this.#save(false);
+  close(): Promise<void> {
+    return this.#save(false);
   }
 
   async #save(isRunning: boolean): Promise<void> {
-    if (isRunning === this.#isSavedAsRunning) return;
+    if (!this.#isReported) return;
     const { facts, files, log, paths } = this.#options;
     try {
-      await files.write(paths.boot, `${JSON.stringify({ boot_id: facts.bootId, is_running: isRunning } satisfies SavedBoot)}\n`, 0o600);
+      if (isRunning !== this.#isSavedAsRunning) await (isRunning ? files.write(paths.running, '', 0o600) : files.remove(paths.running));
       this.#isSavedAsRunning = isRunning;
+      if (this.#savedId !== facts.bootId) await files.write(paths.boot, `${JSON.stringify({ boot_id: facts.bootId })}\n`, 0o600);
+      this.#savedId = facts.bootId;
     } catch (err) {
-      log.debug({ err }, 'could not save the id of this boot; retrying');
+      log.debug({ err }, 'could not save the state of this boot; retrying');
     }
   }
 }

@@ -8,7 +8,15 @@ import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
 import type { SourcedEvent } from '#plan/explain/past-entries.ts';
-import { deploymentEvents, eventOfAct, gapEvent, type ListedEvent, markEvent, storeOutage } from '#plan/explain/past-events.ts';
+import {
+  deploymentEvents,
+  eventOfAct,
+  failedDeploymentEvent,
+  gapEvent,
+  type ListedEvent,
+  markEvent,
+  storeOutage,
+} from '#plan/explain/past-events.ts';
 import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { isWriting } from '#plan/stacks/deployments.ts';
@@ -42,6 +50,8 @@ export class EventCopier {
   readonly #turns = new KeyedMutex();
   /** By key: what has changed since it was copied. */
   readonly #pending = new Map<string, KeyValue>();
+  /** By the key of their entries: deployments whose rollout was seen to fail. A rollback soon replaces that status. */
+  readonly #failed = new Map<string, SourcedEvent>();
   #gathering: Timer | undefined;
   #round: Promise<void> | undefined;
   #access: ProblemFacts['access'];
@@ -71,8 +81,10 @@ export class EventCopier {
 
   #note(key: string, kv: KeyValue | undefined): void {
     const kind = parseKey(this.#options.clusterId, key)?.kind;
-    if (!kv || (kind !== 'event' && kind !== 'stack')) return void this.#pending.delete(key);
-    this.#pending.set(key, kv);
+    const failed = kv && kind === 'service-status' ? this.#failedDeploymentOf(kv) : undefined;
+    if (failed) this.#failed.set(failed.key, failed);
+    else if (kv && (kind === 'event' || kind === 'stack')) this.#pending.set(key, kv);
+    else return void this.#pending.delete(key);
     if (this.#isFailing) return;
     this.#gathering ??= this.#options.clock.after(gatherMs, () => {
       this.#gathering = undefined;
@@ -132,9 +144,25 @@ export class EventCopier {
     return stack === undefined ? event : { ...event, stack };
   }
 
+  #ofDeployment(event: ListedEvent): SourcedEvent {
+    return { key: `${keyOf(this.#options.clusterId, 'stack', event.id)}/${event.first_at}`, event };
+  }
+
+  /** `kv`: the status of a service. */
+  #failedDeploymentOf(kv: KeyValue): SourcedEvent | undefined {
+    const { clusterId, mirror } = this.#options;
+    const name = kv.key.slice(prefixOf(clusterId, 'service-status').length);
+    const [status, stored] = [this.#record('service-status', kv), mirror.get(prefixOf(clusterId, 'service') + name)];
+    // An older status says nothing of the deployment that has just changed the service.
+    if (!status || !stored || status.observed_mod_revision < stored.modRevision) return undefined;
+    const stack = this.#record('stack', mirror.get(prefixOf(clusterId, 'stack') + (this.#record('service', stored)?.stack ?? '')));
+    const event = stack && failedDeploymentEvent(stack, name, status);
+    return event && this.#ofDeployment(event);
+  }
+
   #eventsOf(kv: KeyValue, nowMs: number): SourcedEvent[] {
     const [event, stack] = [this.#record('event', kv), this.#record('stack', kv)];
-    if (stack) return deploymentEvents(stack, nowMs).map((one) => ({ key: `${kv.key}/${one.first_at}`, event: one }));
+    if (stack) return deploymentEvents(stack, nowMs).map((one) => this.#ofDeployment(one));
     const node = parseKey(this.#options.clusterId, kv.key)?.ids['node_id'];
     if (!event) return [];
     const { service } = event.service === undefined ? {} : this.#find(event.service, kv);
@@ -143,7 +171,9 @@ export class EventCopier {
 
   async #copyEvents(): Promise<void> {
     const [taken, nowMs] = [[...this.#pending.values()], this.#options.clock.now()];
-    await this.#options.eventLog.add(taken.flatMap((kv) => this.#eventsOf(kv, nowMs)));
+    const failed = [...this.#failed.values()];
+    await this.#options.eventLog.add([...taken.flatMap((kv) => this.#eventsOf(kv, nowMs)), ...failed]);
+    for (const { key } of failed) this.#failed.delete(key);
     for (const kv of taken) {
       // The record of a deployment that was killed does not change again.
       const isUnderWay = this.#record('stack', kv)?.deployments?.some((one) => isWriting(one, nowMs));

@@ -170,14 +170,52 @@ test('a deployment is listed once, with its latest outcome, even if its command 
   await run(() => write('written'));
   assert.deepEqual(await listed(), ['deployed deployment 1']);
   await run(() => write('failed'));
-  assert.deepEqual(await listed(), ['deployment_failed failed_deployment 1']);
+  assert.deepEqual(await listed(), ['deployed deployment 1'], 'the next deployment sets this state, for a failure at any time');
+});
+
+test('a deployment fails with its own rollout and stays so, but not with an earlier or a later one', async (t) => {
+  const { clock, context, list, now, run } = await bed(t);
+  const deployments: object[] = [];
+  const deploy = (fields: object = { changed_specs: { 'shop-web': { to: 'a'.repeat(16) } } }) => {
+    const known = { created_by: 'anna', origin: { type: 'files' }, state: 'written', services: ['shop-web'] };
+    deployments.unshift({ number: deployments.length + 1, created_at: now(), ...known, ...fields });
+    return putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
+  };
+  const rollOut = (state: string, since: string, observed = 1000) => {
+    const status = { observed_mod_revision: observed, desired: 1, ready: 0, updated: 0, conditions: [], blocked: [] };
+    const rollout = { state, since, revision: 'b'.repeat(16), deadline: now() };
+    return putAs(context, keyOf('demo', 'service-status', 'shop-web'), { ...status, rollout });
+  };
+  const marks = async () => (await list()).map(({ mark }) => mark);
+  await run(deploy);
+  await clock.advance(hourMs);
+  await run(() => rollOut('failed', now()));
+  await clock.advance(10_000);
+  await run(deploy);
+  await run();
+  await run(() => rollOut('failed', now(), 1));
+  assert.deepEqual(await marks(), ['deployment', 'deployment']);
+  const since = now();
+  await rollOut('progressing', since);
+  await clock.advance(10_000);
+  await run(() => deploy({}));
+  await clock.advance(10 * minuteMs);
+  await run(async () => {
+    await rollOut('rolled_back', since);
+    await clock.advance(1);
+    await rollOut('complete', now());
+  });
+  await run();
+  assert.deepEqual(await marks(), ['deployment', 'failed_deployment', 'deployment']);
 });
 
 test('a reboot is notable once for the cluster, and for each stack on the machine, but not if another node reports it', async (t) => {
   const { list, report, run } = await bed(t);
   await report('', 'rebooted', { kind: 'node', id: 'node-1', service: undefined });
   await report('', 'rebooted', { kind: 'node', id: 'node-2', service: undefined });
-  await run(() => report('shop-web', 'node_rebooted'));
+  await report('', 'rebooted', { kind: 'cluster', id: 'demo', service: undefined });
+  await report('shop-web', 'node_rebooted', { id: 'shop-web-1-aaaaaa', details: { node: 'node-2' } });
+  await run(() => report('shop-web', 'node_rebooted', { details: { node: 'node-1' } }));
   assert.deepEqual(brief(await list({ notable: true })), ['node-1 rebooted reboot']);
   assert.deepEqual(brief(await list({ notable: true, subject: 'stack/shop' }, ['shop'])), ['shop-web-0-aaaaaa node_rebooted reboot']);
 });
@@ -339,4 +377,51 @@ test('a noisy stack and a node that names many stacks fill only their own shares
   assert.ok(kept.some(({ id }) => id === `i${made - 1}`));
   await eventLog.close();
   assert.ok(statSync(path).size <= mostBytes);
+});
+
+test('a node adds nothing to the crash loop that another node reports', async (t) => {
+  const { eventLog, list, now } = await bed(t);
+  const crash = {
+    kind: 'instance',
+    id: 'web-0',
+    service: 'web',
+    reason: 'crashed',
+    mark: 'crash',
+    first_at: now(),
+    last_at: now(),
+  } as const;
+  const counts = Object.entries({ 'node-1': 3, 'node-2': 1000 });
+  await eventLog.add(counts.map(([node, count]) => ({ key: node, node, event: { ...crash, count, message: node } })));
+  assert.deepEqual((await list({ grouped: true })).map(({ count, message }) => [message, count]).sort(), counts);
+});
+
+const refusalOf = (service: string, problem: string): ClusterProblem => ({
+  subject: `service/${service}`,
+  stack: 'shop',
+  severity: 'warning',
+  reason: 'image_missing',
+  details: { problem },
+  message: problem.padEnd(1000),
+  advice: '',
+});
+
+test('a subject whose cause changes all the time keeps ten in an hour: the longest, and the current one', async (t) => {
+  const { clock, context, eventLog } = await bed(t);
+  for (let round = 1; round <= 40; round++) {
+    await eventLog.setProblems([refusalOf('web', 'x'.repeat(round))]);
+    await clock.advance(round === 15 ? 10 * minuteMs : 10_000);
+  }
+  const kept = (await ops.listPastProblems(context, {})).map(({ message }) => message.trim().length);
+  assert.deepEqual([kept.length, kept.includes(15), kept.at(-1)], [10, true, 40]);
+});
+
+test("problems that fill the file delete none of their stack's deployments", async (t) => {
+  const { clock, eventLog, list, now } = await bed(t, 2 ** 21);
+  const deployed = { kind: 'stack', id: 'shop', stack: 'shop', reason: 'deployed', message: '', mark: 'deployment', count: 1 } as const;
+  await eventLog.add([{ key: 'deployment', event: { ...deployed, first_at: now(), last_at: now() } }]);
+  for (let round = 1; round <= 20; round++) {
+    await clock.advance(hourMs);
+    await eventLog.setProblems(Array.from({ length: 100 }, (_, at) => refusalOf(`web-${at}`, 'x'.repeat(round))));
+  }
+  assert.deepEqual(brief(await list()), ['shop deployed deployment']);
 });

@@ -5,7 +5,9 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { timestamp } from '#model/core/time.ts';
 import {
+  causesPerHour,
   diffProblems,
+  displacedOf,
   type EntryWrite,
   type EventEntry,
   openMs,
@@ -40,6 +42,7 @@ interface Row {
   rowid: number;
 }
 
+type Span = Record<'rowid' | 'first_ms' | 'last_ms', number>;
 type Found = Record<'first_ms' | 'last_ms' | 'count', number> & { json: string };
 
 /** A step fits into the room that `#write` leaves. */
@@ -132,7 +135,11 @@ export class EventLog {
     );
     await this.#write(changed, (db, one) => {
       const last = lastOf<ProblemEntry>(db, one.key);
-      save(db, 1, planProblem(one, { last, endedMs: lastEndOf(db, subjectKeyOf(one.problem)) }, nowMs), last);
+      const recent = lastEndedOf(db, subjectKeyOf(one.problem));
+      const write = planProblem(one, { last, endedMs: recent[0]?.last_ms ?? 0 }, nowMs);
+      const displaced = write.replaces ? undefined : displacedOf(recent, nowMs);
+      if (displaced) remove(db, displaced);
+      save(db, 1, write, last);
     });
   }
 
@@ -189,10 +196,11 @@ function lastOf<E extends PastEntry<unknown>>(db: DatabaseSync, key: string): (E
   return row && ({ ...row, value: JSON.parse(String(row['json'])) as unknown } as E & Row);
 }
 
-/** Returns the latest end of the entries whose keys begin with a prefix, or 0. */
-function lastEndOf(db: DatabaseSync, prefix: string): number {
-  const sql = "SELECT max(+last_ms) AS ended FROM entries WHERE key BETWEEN :prefix AND :prefix || '~' AND +last_ms < :openMs";
-  return Number(db.prepare(sql).get({ prefix, openMs })?.['ended'] ?? 0);
+/** Returns the entries that have ended last, of those whose keys begin with a prefix; the latest first. */
+function lastEndedOf(db: DatabaseSync, prefix: string): Span[] {
+  const sql = `SELECT rowid, first_ms, last_ms FROM entries
+    WHERE key BETWEEN :prefix AND :prefix || '~' AND +last_ms < :openMs ORDER BY +last_ms DESC LIMIT :causesPerHour`;
+  return db.prepare(sql).all({ prefix, openMs, causesPerHour }) as Span[];
 }
 
 function save(db: DatabaseSync, isProblem: number, write: EntryWrite<PastEntry<unknown>>, last: Row | undefined): void {

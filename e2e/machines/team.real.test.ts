@@ -234,7 +234,7 @@ test('a wrong value takes the app down; its page says why, and a rollback repair
   await openTab('Events');
   await region(admin, 'Past problems').getByText(cause).first().waitFor();
   await admin
-    .getByText(/exited with code 3 \(\d+ times\)/)
+    .getByText(/\d+ times, most recently: the app exited with code 3/)
     .first()
     .waitFor();
 

@@ -47,7 +47,7 @@ export class SimulatedCaddy {
   #reach(): void {
     const running = this.process === undefined ? undefined : this.#host.processes.running(this.process);
     if (!this.up || (this.process !== undefined && !running)) {
-      throw new PhotonError('caddy_unreachable', "Caddy's admin API does not answer (simulated)");
+      throw new PhotonError('caddy_unreachable', "Caddy's admin API does not respond (simulated)");
     }
     const identity = running && `${running.pid}:${running.startTime}`;
     if (identity !== this.#identity) {

@@ -186,6 +186,19 @@ test('no deployment begins while another writes, and one that was killed blocks 
   );
 });
 
+test('a deployment counts as written, even if the first write of that state fails', async (t) => {
+  const { context, deploy, file, record, stack, write } = await stackProject(t);
+  await deploy(web());
+  let writes = 0;
+  const commit: TestContext['audit']['commit'] = (group, acts) => {
+    const isLost = group.writes.some(({ key }) => key === keyOf('demo', 'stack', 'shop')) && ++writes === 2;
+    return isLost ? Promise.reject(new Error('timed out')) : context.audit.commit(group, acts);
+  };
+  write(web('', 2));
+  await stack(['deploy', '-f', file], {}, { ...context, audit: Object.assign(Object.create(context.audit), { commit }) });
+  assert.deepEqual([(await record())?.deployments?.[0]?.state, writes], ['written', 3]);
+});
+
 test('diff shows compose files and plain files, and of passwords only which have changed', async (t) => {
   const { deploy, file, stack, write } = await stackProject(t);
   const keys = `${withPassword}\n    secrets: [key]\n    volumes: ["./site.conf:/site.conf:ro"]`;

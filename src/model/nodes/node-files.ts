@@ -21,6 +21,7 @@ export function pathsOf(dataDir: string) {
     desired: `${dataDir}/state/desired.json`,
     history: `${dataDir}/state/history.db`,
     boot: `${dataDir}/state/boot.json`,
+    running: `${dataDir}/state/running`,
     outage: `${dataDir}/state/outage.json`,
     hooks: `${dataDir}/state/hooks.json`,
     postStarts: `${dataDir}/state/post-starts.json`,

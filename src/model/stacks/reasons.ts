@@ -12,8 +12,8 @@ function deploymentText({ commit, number, origin, service, to, user }: Details<t
 
 export const stackReasons = {
   deployed: fact(deployment, (one) => `${deploymentText(one)} was applied`),
-  deployment_incomplete: fact(deployment, (one) => `${deploymentText(one)} did not finish, so some or all of its changes are missing`),
-  deployment_failed: fact(deployment, (one) => `${deploymentText(one)} was applied, but a service that it changed has failed`),
+  deployment_incomplete: fact(deployment, (one) => `${deploymentText(one)} did not report success, so its changes may be missing`),
+  deployment_failed: fact(deployment, (one) => `${deploymentText(one)} was applied, but the rollout of a service has failed`),
   held_for_takeover: row(
     { stack: 'text', node: 'text' },
     ({ node }) => `it does not run until the containers of Docker Compose on ${node} have stopped`,

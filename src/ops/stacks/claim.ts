@@ -106,8 +106,12 @@ export async function* asDeployment(
       ...record,
       deployments: record.deployments?.map((one) => (one.number === deployment?.number ? { ...one, state } : one)),
     });
-    // A claim that stays expires by itself.
-    if (deployment) await changeStackRecord(context, read.stack, ended).catch(() => undefined);
+    const end = () => changeStackRecord(context, read.stack, ended);
+    // A claim that stays expires by itself, but then counts as incomplete.
+    if (deployment)
+      await end()
+        .catch(end)
+        .catch(() => undefined);
   }
 }
 

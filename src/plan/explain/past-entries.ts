@@ -1,5 +1,6 @@
 // Decides which occurrences of events and problems share an entry of a controller's history. Pure.
 // Guarantees: an event that is added again changes nothing. No entry is in the future. An entry of a problem has one cause.
+// Problems, whose texts nodes choose, never take the room of events.
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { keptMs, type ListedEvent, type PastProblem } from './past-events.ts';
 import { incidentKeyOf } from './problems/alerts.ts';
@@ -30,7 +31,7 @@ export interface PastEntry<T> {
 }
 
 export interface EventEntry extends PastEntry<ListedEvent> {
-  /** The same for a whole crash loop. */
+  /** The same for a whole crash loop on one node. */
   topic: string;
   /** The count and the times of the event in the store. */
   total: number;
@@ -52,6 +53,8 @@ export const openMs = Number.MAX_SAFE_INTEGER;
 const repeatMs = 15 * 60_000;
 /** A problem that returns within this time is the same one. */
 const relapseMs = 5 * 60_000;
+/** A subject keeps about this many problems of one hour. */
+export const causesPerHour = 10;
 const longest = { details: 2000, message: 1000, cause: 200 };
 
 /**
@@ -67,6 +70,8 @@ export function planEvent(source: SourcedEvent, last: EventEntry | undefined, no
     // The store keeps a node's events for hours, so its clock is wrong.
     return node !== undefined && ms < nowMs - keptMs ? nowMs : ms;
   });
+  // Only the moment of the failure shows it: the record of the stack does not.
+  if (node === undefined && last?.value.reason === 'deployment_failed') return undefined;
   const isKnown = last?.total === total && last.stamp === stamp;
   // The outcome of a deployment changes its reason, but not its key or its time.
   if ((isKnown && last.value.reason === reason) || lastMs < nowMs - keptMs) return undefined;
@@ -79,7 +84,7 @@ export function planEvent(source: SourcedEvent, last: EventEntry | undefined, no
   const service = kind === 'service' ? id : (event.service ?? null);
   const about = { writer: node ?? '', owner: stack ?? service ?? '', stack, service, kind: mark === 'gap' ? mark : kind, id };
   const rank = mark ? (event.is_detail ? 1 : 2) : 0;
-  const topic = mark === 'crash' || mark === 'failure' ? `${service ?? id} ${reason}` : key;
+  const topic = mark === 'crash' || mark === 'failure' ? `${node ?? ''} ${service ?? id} ${reason}` : key;
   const entry = { key, ...about, rank, topic, first_ms: firstMs, last_ms: lastMs, total, began, stamp, value };
   return { entry, replaces: isKnown || isMerged };
 }
@@ -114,6 +119,15 @@ export function diffProblems<O extends Pick<ProblemEntry, 'key'> & Pick<ClusterP
 }
 
 /**
+ * Returns the entry that a new cause displaces: the shortest, if its subject has had too many within an hour. `ended`: the subject's
+ * last `causesPerHour` entries that have ended.
+ */
+export function displacedOf<E extends Pick<ProblemEntry, 'first_ms' | 'last_ms'>>(ended: readonly E[], nowMs: number): E | undefined {
+  if (ended.filter((one) => nowMs - one.last_ms < 3_600_000).length < causesPerHour) return undefined;
+  return ended.toSorted((a, b) => a.last_ms - a.first_ms - (b.last_ms - b.first_ms))[0];
+}
+
+/**
  * Plans the entry of a problem that begins, returns, or becomes more severe. `last`: the latest entry with its key. `endedMs`: when a
  * problem of its subject last ended; the `since` of a new cause may be that of the previous one.
  */
@@ -129,6 +143,7 @@ export function planProblem(
   const value = isSame && bySeverity(found, last.value) >= 0 ? last.value : found;
   const [kind = '', id = ''] = recordOfSubject(subject).split('/');
   const service = ['service', 'backup', 'archive'].includes(kind) ? id : null;
-  const about = { writer: kind === 'node' ? id : '', owner: stack ?? service ?? '', stack: stack ?? null, service, kind, id };
+  const owner = `problems/${stack ?? service ?? ''}`;
+  const about = { writer: kind === 'node' ? id : '', owner, stack: stack ?? null, service, kind, id };
   return { entry: { key, ...about, rank: 2, first_ms: firstMs, last_ms: openMs, value }, replaces: isSame };
 }

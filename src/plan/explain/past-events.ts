@@ -1,11 +1,11 @@
 // Decides what a controller keeps of the last 30 days, what of it matters to users, and what it deletes first. Pure.
 // Guarantees: a node can't mark an event as a deployment, as the loss of a node, or as the reboot of another node.
 import { isInternalJob } from '#plan/jobs/one-off.ts';
-import type { AuditRecord, Event, Service, Stack } from '#model/core/generated.ts';
+import type { AuditRecord, Deployment, Event, Service, ServiceStatus, Stack } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain, type Explained, type ReasonCode } from '#model/explain/reasons.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
-import { isWriting, longestWriteMs } from '#plan/stacks/deployments.ts';
+import { isWhole, isWriting, longestWriteMs } from '#plan/stacks/deployments.ts';
 
 export const keptMs = 30 * 86_400_000;
 
@@ -70,10 +70,16 @@ const ofControllers: Marks = {
   data_lost: 'failure',
 };
 
+/** Checks whether a node may speak of the subject of an event: a node or a reboot must be its own. */
+function isOwn({ details, id, kind, reason }: Event, node: string): boolean {
+  if (kind === 'node') return id === node;
+  return reason !== 'rebooted' && (reason !== 'node_rebooted' || details?.['node'] === node);
+}
+
 /** Adds its mark to an event of the store. `node`: the one that has reported it. `service`: the one that it names, if that exists. */
 export function markEvent(event: Event, node: string | undefined, service: Service | undefined): ListedEvent {
   const marks = node === undefined ? ofControllers : ofAgents;
-  const isOfOtherNode = node !== undefined && event.kind === 'node' && event.id !== node;
+  const isOfOtherNode = node !== undefined && !isOwn(event, node);
   const mark = !isOfOtherNode && Object.hasOwn(marks, event.reason) ? marks[event.reason as ReasonCode] : undefined;
   // An internal job may be deleted before its last event arrives.
   const isInternal = service ? isInternalJob(service) : event.kind === 'job-run';
@@ -99,21 +105,37 @@ export const storeOutage: ClusterProblem = {
   advice: '',
 };
 
-const outcomes = {
-  written: 'deployed',
-  failed: 'deployment_failed',
-  incomplete: 'deployment_incomplete',
-  writing: 'deployment_incomplete',
-} as const;
+function deploymentEvent(stack: string, deployment: Deployment, reason: 'deployed' | 'deployment_failed' | 'deployment_incomplete') {
+  const { commit, rolled_back: service, to, type } = deployment.origin;
+  const explained = explain(reason, { number: deployment.number, user: deployment.created_by, origin: type, commit, to, service });
+  return { ...once('stack', stack, explained, deployment.created_at, reason === 'deployed' ? 'deployment' : 'failed_deployment'), stack };
+}
 
-/** Returns an event with the outcome of each deployment in the record of a stack. One that is still being written has none yet. */
+/**
+ * Returns an event for each deployment of a stack that is no longer being written. The state `failed` counts as applied: the next
+ * deployment sets it, for a failure at any time.
+ */
 export function deploymentEvents({ deployments = [], stack }: Stack, nowMs: number): ListedEvent[] {
   return deployments
     .filter((one) => !isWriting(one, nowMs))
-    .map(({ created_at: at, created_by: user, number, origin: { commit, rolled_back: service, to, type }, state }) => {
-      const explained = explain(outcomes[state], { number, user, origin: type, commit, to, service });
-      return { ...once('stack', stack, explained, at, state === 'written' ? 'deployment' : 'failed_deployment'), stack };
-    });
+    .map((one) => deploymentEvent(stack, one, isWhole(one) ? 'deployed' : 'deployment_incomplete'));
+}
+
+/**
+ * Returns the event of the deployment that has started the failed rollout of a service; undefined if there is none. A rollout that
+ * begins more than `longestWriteMs` from a deployment has another cause, such as a restart. The two times are from different clocks.
+ */
+export function failedDeploymentEvent({ deployments = [], stack }: Stack, service: string, { rollout }: ServiceStatus) {
+  if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return undefined;
+  const sinceMs = parseTimestamp(rollout.since) ?? 0;
+  const failedMs = parseTimestamp(rollout.deadline ?? '') ?? Infinity;
+  const near = deployments.filter(({ created_at: at, services }) => {
+    const atMs = parseTimestamp(at) ?? 0;
+    return services?.includes(service) && Math.abs(sinceMs - atMs) < longestWriteMs && atMs <= failedMs;
+  });
+  // A later one may only have scaled the service.
+  const own = near.find(({ changed_specs: specs = {}, origin }) => origin.type === 'pull' || Object.hasOwn(specs, service)) ?? near[0];
+  return own && isWhole(own) ? deploymentEvent(stack, own, 'deployment_failed') : undefined;
 }
 
 /** Returns the event of an audited change of a user or a service; undefined for other acts. `service`, `stack`: as they are now. */

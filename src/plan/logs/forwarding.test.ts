@@ -11,11 +11,11 @@ test('only a response that names skipped lines means that the others were kept',
   assert.deepEqual([deliveryOf(200), deliveryOf(204)], [{}, {}]);
 });
 
-test('the halves of a batch have each line once, in order, and no empty stream', () => {
+test('the halves of a batch have each line once, in order, and divide only a single stream', () => {
   const halves = (...texts: string[]): string => {
     const streams = texts.map((text): LogStream => ({ stream: {}, values: text.split('').map((one) => ['1', one]) }));
     const textOf = (half: LogStream[]): string => half.map(({ values }) => values.map(([, one]) => one).join('')).join();
     return halvesOf(streams).map(textOf).join('|');
   };
-  assert.deepEqual([halves('ab'), halves('a', 'b'), halves('a', 'bcd', 'e'), halves('abcd', 'e')], ['a|b', 'a|b', 'a,b|cd,e', 'ab|cd,e']);
+  assert.deepEqual([halves('ab'), halves('a', 'b'), halves('a', 'bcd', 'e'), halves('abcd', 'e')], ['a|b', 'a|b', 'a|bcd,e', 'abcd|e']);
 });

@@ -27,6 +27,9 @@ export const batchBytes = 500_000;
 /** How long a receiver may take to respond. */
 export const deliveryMs = 10_000;
 
+/** Each line that is discarded singly costs four requests or more, and all lines of a node wait for them. */
+export const singleDiscards = { most: 10, perMs: 60_000 };
+
 /** Loki's status while it blocks a tenant. It then keeps nothing. */
 const blockedStatus = 260;
 /** In Loki's response if it has skipped single lines: for their age, their length or their order. */
@@ -42,33 +45,28 @@ export function deliveryOf(status: number, body = ''): Delivery {
 
 /**
  * Decides what follows a response. Lines are discarded only if the receiver refuses them directly after it has accepted a test line
- * (`isTested`), so one that refuses everything loses nothing.
+ * (`isTested`), so one that refuses everything loses nothing. `discards`: how often the service of the first stream has lost lines
+ * that way within `singleDiscards.perMs`; after too many, a refused stream is discarded whole.
  */
 export function stepAfter(
   { problem, refused }: Delivery,
   streams: readonly LogStream[],
-  isTested: boolean,
+  { discards, isTested }: { discards: number; isTested: boolean },
 ): 'done' | 'retry' | 'split' | 'test' | 'discard' {
   if (problem === undefined) return 'done';
   if (refused === undefined) return 'retry';
-  if (refused === 'all' && countLines(streams) > 1) return 'split';
+  const isDivisible = streams.length > 1 || (discards < singleDiscards.most && streams.some(({ values }) => values.length > 1));
+  if (refused === 'all' && isDivisible) return 'split';
   return isTested ? 'discard' : 'test';
 }
 
-function countLines(streams: readonly LogStream[]): number {
-  return streams.reduce((sum, { values }) => sum + values.length, 0);
-}
-
-/** Splits at least two lines into two batches. Each stream keeps its order. */
+/** Splits at least two lines into two batches: between streams if there are several. Each stream keeps its order. */
 export function halvesOf(streams: readonly LogStream[]): [LogStream[], LogStream[]] {
-  const [first, second]: [LogStream[], LogStream[]] = [[], []];
-  let room = Math.floor(countLines(streams) / 2);
-  for (const { stream, values } of streams) {
-    if (room > 0) first.push({ stream, values: values.slice(0, room) });
-    if (room < values.length) second.push({ stream, values: values.slice(room) });
-    room = Math.max(0, room - values.length);
-  }
-  return [first, second];
+  const halve = <T>(all: readonly T[]): [T[], T[]] => [all.slice(0, all.length >> 1), all.slice(all.length >> 1)];
+  const [only] = streams;
+  if (!only || streams.length > 1) return halve(streams);
+  const [first, second] = halve(only.values);
+  return [[{ ...only, values: first }], [{ ...only, values: second }]];
 }
 
 /** Returns a test line. It has a stream of its own: Loki would refuse the older lines that wait for the same stream. */

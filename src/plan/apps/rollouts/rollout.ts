@@ -190,7 +190,7 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
       ...rollout,
       state: 'rolled_back',
       deadline: timestamp(nowMs),
-      message: `${empty}; the service returns to revision ${previous}`,
+      message: `${empty}; the service rolls back to revision ${previous}`,
     };
   }
   if (state !== 'progressing' || nowMs < (timeOf(rollout.deadline) ?? Number.POSITIVE_INFINITY)) return rollout;
@@ -201,7 +201,7 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   if (hasChangedData(input)) return { ...ended, state: 'failed', message: `${late}; it may have changed the data, so it stays` };
   if (mayRollBack && previous !== undefined && revisions?.has(previous)) {
     const secrets = describeVersions(revisions.get(previous)?.record.spec.run, service.record.run);
-    const message = `${late}; the service returns to revision ${previous}${secrets ? `, with ${secrets}` : ''}`;
+    const message = `${late}; the service rolls back to revision ${previous}${secrets ? `, with ${secrets}` : ''}`;
     return { ...ended, state: 'rolled_back', message };
   }
   const kept = previous === undefined ? 'its instances are kept' : `ready instances of revision ${previous} are kept`;

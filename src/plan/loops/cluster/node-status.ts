@@ -97,7 +97,7 @@ function whyUpdated(node: NodeView, before: Node, after: Node): string {
   if (before.reboot !== after.reboot) return after.reboot ? 'it has returned from its reboot' : 'its reboot was cancelled';
   if (before.state === after.state)
     return before.intent === after.intent ? 'its conditions changed' : 'its state was set to draining by hand';
-  if (after.state === 'failed') return 'its agent did not return within the grace period';
+  if (after.state === 'failed') return 'it has not responded for so long that it counts as failed';
   if (node.intent === 'draining') return 'its intent is draining';
   return before.state === 'draining' ? 'its drain was cancelled' : 'its agent is alive';
 }

@@ -202,7 +202,7 @@ export function crashNote(work: LocalInstance, snapshot: Pick<NodeSnapshot, 'now
 
 // ---------------------------------------------------------------- reboots
 
-/** What an agent saves for its next run. `is_running`: it has neither stopped nor seen the machine shut down. */
+/** What the previous run of an agent has left. `is_running`: it has neither stopped nor seen the machine shut down. */
 export interface SavedBoot {
   boot_id: string;
   is_running: boolean;

@@ -22,11 +22,16 @@ const readableRow = (kept: number) =>
     .getByText('Readable', { exact: true });
 const ctl = (command: string) => cluster.first.must(`photoncloud-ctl ${command}`);
 
-async function act(label: string, beforeConfirming?: () => Promise<void>): Promise<void> {
+/** `result`: the message with which the dialog stays open. */
+async function act(label: string, beforeConfirming?: () => Promise<void>, result?: RegExp): Promise<void> {
   await page.getByRole('button', { name: label, exact: true }).click();
   await checkAccessible(page);
   await beforeConfirming?.();
   await page.getByRole('dialog').getByRole('button', { name: label, exact: true }).click();
+  if (result) {
+    await page.getByRole('dialog').getByText(result).waitFor();
+    await page.getByRole('dialog').getByRole('button', { name: 'Close', exact: true }).click();
+  }
   await page.getByRole('dialog').waitFor({ state: 'detached' });
 }
 
@@ -77,14 +82,15 @@ test('a backup shows that it is readable, and a restore returns the data of the 
   await cluster.admin.apply([{ ...(JSON.parse(await ctl('get service notes -o json')) as object), backup: {} }]);
   // The first backup starts by itself.
   await readableRow(1).waitFor();
-  await act('Back up');
+  await act('Back up', undefined, /A backup of notes\/0 is requested/);
   await readableRow(2).waitFor();
   await waitFor('both ages', async () => (await table('volumes').locator('time').count()) === 2);
-  await act('Restore', async () => {
+  const backUpAgain = async (): Promise<void> => {
     await node.must(`echo second >${file}`);
     await ctl('backup run notes');
     await readableRow(3).waitFor();
-  });
+  };
+  await act('Restore', backUpAgain, /The restore of notes\/0 from backup \w+ has started/);
   await waitFor('the restore', async () => (await table('moves').getByText('Done', { exact: true }).count()) === 2);
   assert.equal((await node.must(`cat ${file}`)).trim(), 'first');
   await checkAccessible(page);

@@ -121,7 +121,7 @@ test('without data, a failed update leaves the previous image running, and is no
   assert.ok((await problem('api', 'update_returned')).message.includes(bad));
   assert.equal(await runs('api', good), id);
   await checkNow('api');
-  assert.match(await must('rollout', 'history', 'api'), /NOTE\n[^\n]* current\n[^\n]* failed\n$/);
+  assert.match(await must('rollout', 'history', 'api'), /NOTE\n2 [^\n]* failed\n1 [^\n]* current, rolled back to [^\n]*\n$/);
 });
 
 test('with data, an update needs a backup; after its failure, the named command restores data and image', async () => {

@@ -42,9 +42,10 @@ export function addRolloutCommands(program: Command): void {
   command('undo', 'roll back to the previous revision; in a stack, also restore the variables and files that have changed it')
     .option('--to-revision <revision>', 'return to this revision instead: a number or id from rollout history')
     .addOption(
-      new Option('--scope <scope>', 'stack: also roll back other services with the same change; service: leave the stack as it is').choices(
-        ['service', 'stack'] as const,
-      ),
+      new Option('--scope <scope>', 'stack: also roll back other services and settings; service: leave the stack as it is').choices([
+        'service',
+        'stack',
+      ] as const),
     )
     .addOption(allowFlag())
     .addOption(waitFlag())

@@ -1,6 +1,5 @@
 // Gives a difference the values of encrypted environment variables, of which a record has only fingerprints.
 // Guarantees: reads with the user's own rights, and each read is audited. Returns no value that looks like a password.
-import { asPhotonError } from '#model/core/errors.ts';
 import type { Run } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { decodeVariables, type SecretContent, secretScopeOf, type SecretVersionId } from '#model/secrets/secrets.ts';
@@ -11,7 +10,7 @@ const encryptedIn = (run: Run | undefined) => run?.secrets?.find(({ variables })
 
 /**
  * Returns a function that compares the encrypted environment variables of two specs as if they were in `run.env`. It returns nothing if
- * the user can't read one side. `planned`: versions that are not stored yet.
+ * one side can't be read, for any reason. `planned`: versions that are not stored yet.
  */
 export function changedValues(
   context: SecretsContext,
@@ -26,9 +25,7 @@ export function changedValues(
     if (name === undefined || listed.length === 0) return {};
     const key = `${name} ${version}`;
     if (!known.has(key)) {
-      const found = await withSecrets(context, (secrets) => secrets.read({ scope, name }, version)).catch((thrown: unknown) => {
-        if (!['api_denied', 'store_denied', 'not_found'].includes(asPhotonError(thrown).code)) throw thrown;
-      });
+      const found = await withSecrets(context, (secrets) => secrets.read({ scope, name }, version)).catch(() => undefined);
       known.set(key, found ? decodeVariables(found.value) : undefined);
     }
     const values = known.get(key);

@@ -249,23 +249,13 @@ async function* planStack(context: StackContext, input: DeployInput, basis: Basi
     await refuseSecondWriters(context, changes.filter(isService), ofData, others);
     await checkLeftData(context, changes.filter(isService), ofData);
   }
-  const planned = servicesOf(changes);
   const dropped = basis.type === 'commit' ? droppedLater(services, desired) : [];
   inactive.push(...dropped.map(({ name }) => name));
-  return {
-    read,
-    dropped,
-    variables,
-    converted,
-    isStored,
-    changes,
-    present,
-    placed,
-    secrets,
-    writeShared,
-    takeover: old && takeOver && planTakeover(old, { stack, ...takeOver }, planned),
-    left: leftoversOf({ services, policies: recordsIn(present.policies) }, desired, { prune: prune === true }),
-  };
+  const left = leftoversOf({ services, policies: recordsIn(present.policies) }, desired, { prune: prune === true });
+  if (basis.type === 'rollback')
+    await basis.review?.({ changes, policies: left.policies, secrets: supplied, backup: { before: read.backup, after: backup } });
+  const takeover = old && takeOver && planTakeover(old, { stack, ...takeOver }, servicesOf(changes));
+  return { read, dropped, variables, converted, isStored, changes, present, placed, secrets, writeShared, takeover, left };
 }
 
 async function* remarkChanges(context: OpContext, changes: readonly Change[], basis: Basis): AsyncGenerator<StackEvent> {
@@ -333,7 +323,7 @@ export async function* diffBundle(context: StackContext, input: DeployInput, bas
   const plan = yield* planStack({ ...context, directories: withArchives(context.directories, input.bundle) }, input, basis);
   const { left, takeover } = plan;
   const changes = input.showValues ? await withValues(context, input.stack, plan.changes, plan.secrets) : plan.changes;
-  const warnings = describeLeftovers(left, input.prune === true ? 'deploying deletes them' : toPrune);
+  const warnings = describeLeftovers(left, input);
   if (basis.type === 'own' && Object.keys(input.bundle.built ?? {}).length > 0)
     warnings.push('The built images were not sent, so nodes may lack them in this preview');
   if (takeover) warnings.push('The containers were not stopped, and their node may lack their images in this preview');
@@ -433,7 +423,9 @@ async function* writeStack(
   const { changes, left, present, secrets, takeover, writeShared } = plan;
   const services = servicesOf(changes);
   // Before the write: a secret that another deployment adds meanwhile is not unused.
-  const others = (await secretNames(context, input.stack)).filter((name) => !secrets.some((one) => one.name === name));
+  const known = await secretNames(context, input.stack);
+  // The rollback of one service leaves unused secrets to the next deployment.
+  const others = input.origin?.rolled_back ? [] : known.filter((name) => !secrets.some((one) => one.name === name));
   await writeShared();
   await putSecrets(context, input.stack, secrets);
   // First, because its record keeps the services from starting.
@@ -444,7 +436,7 @@ async function* writeStack(
   for (const { name, run } of services)
     if (run?.publish) yield { type: 'note', message: `${name} publishes ${describePublished(run).join(', ')}` };
   const prune = input.prune === true;
-  if (!prune) for (const message of describeLeftovers(left, toPrune)) yield { type: 'warning', message };
+  if (!prune) for (const message of describeLeftovers(left, input)) yield { type: 'warning', message };
   const unused = new Set<unknown>([...(prune ? left.services : []), ...left.policies]);
   const found = [...present.services, ...present.policies].filter((one) => unused.has(recordIn(one)));
   const records = yield* deleteWithSecrets(context, input.stack, found, others);
@@ -517,7 +509,8 @@ async function withoutHolds(context: OpContext, change: Change): Promise<Change>
   const { promoted } = canary > 0 ? withPromotion(service, requestedRevision(service, revisions) ?? '', revisions) : service;
   const fields = { ...(promoted && { promoted }), ...(paused && { update: { ...service.update, paused: false } }) };
   const manifest = { ...change.manifest, record: { ...(change.manifest.record as Service), ...fields } };
-  return { ...change, manifest, record: { ...service, ...fields }, notes: paused ? ['its paused rollout continues'] : change.notes };
+  const notes = [...change.notes, ...(paused ? ['its paused rollout continues'] : [])];
+  return { ...change, manifest, record: { ...service, ...fields }, notes };
 }
 
 function grantOptionsOf(input: DeployInput, { isStored, left }: StackPlan): GrantOptions {
@@ -586,10 +579,12 @@ async function* write(
   return [...first, ...last, ...runs];
 }
 
-const toPrune = 'to delete them, add --prune';
-
-function describeLeftovers({ services }: Leftovers, next: string): string[] {
+function describeLeftovers({ services }: Leftovers, { origin, prune }: DeployInput): string[] {
   if (services.length === 0) return [];
+  const toDelete = origin?.rolled_back
+    ? `to delete one: photoncloud-ctl delete service ${services[0]?.name}`
+    : 'to delete them, add --prune';
+  const next = prune === true ? 'deploying deletes them' : toDelete;
   const names = services.map(({ name }) => name).join(', ');
   const are = services.length === 1 ? 'is' : 'are';
   return [`${count(services.length, 'service')} of the stack ${are} not in the compose files any more: ${names}; ${next}`];

@@ -3,10 +3,10 @@
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service, Stack } from '#model/core/generated.ts';
+import type { MTLSPolicy, Service, Stack } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
 import { describeProblem } from '#model/core/problem.ts';
-import { deploymentSecretName } from '#model/secrets/secrets.ts';
+import { deploymentSecretName, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
@@ -33,13 +33,28 @@ export type Basis =
    * content must take effect. `overrides` replace those of the stack.
    */
   | { type: 'edit'; seen: ComposeBundle['files']; changed: readonly string[]; jobs?: readonly string[]; overrides?: Stack['overrides'] }
-  /** Any deployer. `images`: as `imagesAfter` returns them. `narrow` returns the changes to write, instead of those of the files. */
+  /**
+   * Any deployer. `images`: as `imagesAfter` returns them. `narrow` returns the changes to write, instead of those of the files. `review`
+   * gets the final plan, and may refuse it.
+   */
   | {
       type: 'rollback';
       images: ReadonlyMap<string, string>;
       overrides?: Stack['overrides'];
       narrow?: (planned: readonly Change[], replan: Replan) => Promise<Change[]>;
+      review?: (writes: Writes) => Promise<void>;
     };
+
+/** All that a deployment without `prune` changes, besides the source and the history of its stack. */
+export interface Writes {
+  changes: readonly Change[];
+  /** It deletes these. */
+  policies: readonly MTLSPolicy[];
+  /** These become the current versions. */
+  secrets: readonly SecretVersionId[];
+  /** The settings of the stack. */
+  backup: Record<'before' | 'after', Stack['backup']>;
+}
 
 /** Compares whole records with the store, and with the secrets of the deployment. */
 export type Replan = (manifests: readonly Manifest[]) => Promise<Change[]>;

@@ -1,15 +1,21 @@
 // Rolls a service back to a revision, together with what has changed it in the source of its stack.
-// Guarantees: the service gets exactly that revision. If a later deployment would undo that, the result says so.
-import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
+// Guarantees: the service gets exactly that revision. If a later deployment would undo that, the result says so. Without
+// the scope `stack`, nothing else changes but the source of the stack; with it, the result names all that does. The scope `service`
+// depends neither on the stack nor on its secrets.
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Service, Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { listed } from '#model/core/phrases.ts';
+import { secretTitle } from '#model/secrets/secrets.ts';
+import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { readUndo, type Undo, type UndoInput, type Undone, writeUndo } from '#ops/apps/rollouts.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { follow } from '#ops/core/stream.ts';
+import { differenceLines, differences } from '#ops/store/differences.ts';
+import { readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
-import type { Change } from '#ops/write/change.ts';
+import { type Change, plannedOf } from '#ops/write/change.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { GrantOptions } from '#ops/write/grants.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
@@ -22,28 +28,31 @@ import { imagesAfter } from '#plan/stacks/deployments.ts';
 import {
   deploymentsToUndo,
   firstEdit,
+  lostAccessRules,
   restoredOverrides,
   restoredVariables,
   servicesSince,
   specDigestOf,
   type Step,
+  uncoveredVariables,
+  unfinishedUndo,
   withScaleOf,
 } from '#plan/stacks/undo.ts';
-import { isService } from './claim.ts';
+import { isService, refuseOthers } from './claim.ts';
 import { deployBundle, type DeployInput, diffBundle, withValues } from './deploy.ts';
 import { keptDirectories, type StackContext } from './directories.ts';
 import type { DryRun, StackEvent, StackPreview } from './events.ts';
 import { type Content, readContent, readStackRecord, readVariables } from './record.ts';
 import { subjectOf } from './redeploy.ts';
-import type { Basis, Replan } from './stored-input.ts';
+import type { Basis, Replan, Writes } from './stored-input.ts';
 
 type UndoContext = AgentsContext & SecretsContext;
 
 /** The input of `undoRollout`. */
 export interface RolloutUndoInput extends UndoInput {
   /**
-   * `stack`: other services roll back too, if the restored files or variables change them. `service`: only the record of the service
-   * changes, until the next deployment. Default: as `stack`, but a change of other services is refused.
+   * `stack`: all that the restored files or variables change rolls back too. `service`: only the record of the service
+   * changes, until the next deployment. Default: as `stack`, but a change of more than the revision is refused.
    */
   scope?: 'service' | 'stack' | undefined;
 }
@@ -59,30 +68,36 @@ export interface RolloutUndone extends Undone {
 /** `deployment`: the arguments of `deployBundle`; absent if only the record of the service changes. */
 interface SourcePlan {
   notes: string[];
+  /** Planning the deployment fills it with what changes besides the revision. */
+  effects?: string[];
   pausesCommits?: boolean;
   deployment?: [StackContext, DeployInput, Basis];
 }
 
 /**
  * Rolls a service back to a previous revision, and resumes a paused rollout. In a stack, it is a deployment that also restores the
- * variables, databases and files that have changed the service since. Throws `GrantNeeded`, `invalid_argument` if other services would
- * change without `scope`, and as `readUndo` and `deployStack`.
+ * variables, databases and files that have changed the service since. Throws `GrantNeeded`, `invalid_argument` if more than the
+ * revision would change without `scope`, and as `readUndo` and `deployStack`.
  * @role deployer for stacks, changes
  */
 export async function undoRollout(context: UndoContext, input: RolloutUndoInput): Promise<RolloutUndone> {
   const undo = await readUndo(context, input);
   let restored = undo.stored;
-  const { deployment, notes } = await planSource(context, undo, input, (record) => (restored = record));
+  const plan = await planSource(context, undo, input, (record) => (restored = record)).catch(withWayOut);
+  const { deployment, effects = [], notes } = plan;
   if (!deployment) return { ...(await writeUndo(context, undo, input)), notes };
-  const warnings: string[] = [];
-  const onEvent = (event: StackEvent) => event.type === 'warning' && warnings.push(event.message);
-  const deployed = await follow(deployBundle(...deployment), onEvent).catch(withWayOut);
+  const [warnings, refused]: [string[], string[]] = [[], []];
+  const onEvent = (event: StackEvent): void => {
+    if (event.type === 'warning') warnings.push(event.message);
+    if (event.type === 'finding' && event.effect === 'refused') refused.push(`${event.what}: ${event.why}`);
+  };
+  const deployed = await follow(deployBundle(...deployment), onEvent).catch((thrown) => withWayOut(thrown, [...refused, ...warnings]));
+  const [, { basedOn = 0, stack }] = deployment;
   const [failed] = deployed.flatMap(({ error, id, kind }) => (error ? [{ ...error, where: `${kind}/${id}` }] : []));
-  if (failed)
-    throw new PhotonError(failed.code, `the rollback is incomplete: ${failed.message}`, {
-      where: failed.where,
-      next: `To complete it: photoncloud-ctl rollout undo ${input.service} --to-revision ${undo.target.revision}`,
-    });
+  if (failed) {
+    const details = { where: failed.where, next: toComplete(stack, basedOn + 1) };
+    withWayOut(new PhotonError(failed.code, `the rollback is incomplete: ${failed.message}`, details), warnings);
+  }
   const own = (kind: string) => deployed.find((one) => one.kind === kind && one.id === input.service);
   const { action, mod_revision: modRevision = 0, notes: remarks = [] } = own('service') ?? {};
   const grant = own('grant')?.action as Undone['grant'];
@@ -94,7 +109,7 @@ export async function undoRollout(context: UndoContext, input: RolloutUndoInput)
     request: requestIn(restored),
     ...undo.describe(restored),
     ...(grant && { grant }),
-    notes: [...remarks, ...warnings],
+    notes: [...remarks, ...effects.map((one) => `it also changes ${one}`), ...warnings],
     deployed,
   };
 }
@@ -105,15 +120,15 @@ export async function* diffUndo(
   input: RolloutUndoInput & Pick<DryRun, 'showValues'>,
 ): AsyncGenerator<StackEvent, StackPreview> {
   const undo = await readUndo(context, input);
-  const { deployment, notes, pausesCommits } = await planSource(context, undo, input);
+  const { deployment, effects = [], notes, pausesCommits } = await planSource(context, undo, input).catch(withWayOut);
   if (deployment) {
     if (pausesCommits) yield { type: 'warning', message: 'It pauses the deployment of new commits, until you resume the stack' };
     const diff = diffBundle(...deployment);
+    let step = await diff.next().catch(withWayOut);
     // The notes of a conversion say nothing about the rollback.
-    for (let step = await diff.next(); ; step = await diff.next()) {
-      if (step.done) return step.value;
-      if (step.value.type !== 'note') yield step.value;
-    }
+    for (; !step.done; step = await diff.next().catch(withWayOut)) if (step.value.type !== 'note') yield step.value;
+    for (const one of effects) yield { type: 'warning', message: `It also changes ${one}` };
+    return step.value;
   }
   const changes = await planChanges(context, [manifestOf(context, undo.restore(undo.stored), 'the rollback')], { whole: true });
   const shown = input.showValues ? await withValues(context, undo.stored.stack, changes) : changes;
@@ -121,15 +136,30 @@ export async function* diffUndo(
   return { ...(await previewChanges(context, shown, options)), warnings: notes };
 }
 
-/** Throws the error of a deployment again, with the rollback that needs none. */
-function withWayOut(thrown: unknown): never {
-  if (!(thrown instanceof PhotonError) || thrown instanceof GrantNeeded || thrown.class === 'conflict') throw thrown;
-  const next = [thrown.next, 'To roll back only this service, until the next deployment, add --scope service'].filter(Boolean).join('. ');
-  throw new PhotonError(thrown.code, thrown.describe(), { next, cause: thrown });
+/** Throws an error again, with the rollback that needs no deployment. `remarks`: what the deployment has reported until then. */
+function withWayOut(thrown: unknown, remarks: readonly string[] = []): never {
+  if (thrown instanceof GrantNeeded) throw thrown;
+  const error = asPhotonError(thrown);
+  const wayOut = 'To roll back only this service, until the next deployment, add --scope service';
+  throw new PhotonError(error.code, error.describe(), { next: [error.next, ...remarks, wayOut].filter(Boolean).join('. '), cause: thrown });
 }
 
+const toComplete = (stack: string, number: number): string => `To complete it: photoncloud-ctl stack rollback ${stack} --to ${number}`;
 const ownFiles = 'change your own files too: their next deployment writes what they say';
 const untilNext = (stack: string): string => `the next deployment of the stack ${stack} undoes this rollback`;
+
+/** Throws `conflict` if the latest deployment is an incomplete rollback of the service: the history counts its specs as written. */
+function refuseUnfinished(context: UndoContext, record: Stack, service: string): void {
+  const { deployments = [], source, stack } = record;
+  const unfinished = unfinishedUndo(deployments, service);
+  if (!unfinished) return;
+  refuseOthers(context, record, undefined);
+  const paused = source?.git?.paused ? `. New commits are not deployed until you run: photoncloud-ctl stack resume ${stack}` : '';
+  throw new PhotonError('conflict', `the rollback of ${unfinished.origin.rolled_back} is incomplete; nothing was written`, {
+    where: `stack ${stack}`,
+    next: toComplete(stack, unfinished.number) + paused,
+  });
+}
 
 async function planSource(
   context: UndoContext,
@@ -137,9 +167,14 @@ async function planSource(
   { scope, service, toRevision: _chosen, ...options }: RolloutUndoInput,
   onRestored?: (record: Service) => unknown,
 ): Promise<SourcePlan> {
-  const record = undo.stored.stack === undefined ? undefined : await readStackRecord(context, undo.stored.stack);
-  const { deployments = [], stack = '' } = record ?? {};
-  if (!record || deployments.length === 0 || isOfDatabase(undo.stored)) return { notes: [] };
+  const { stack } = undo.stored;
+  if (stack === undefined || isOfDatabase(undo.stored)) return { notes: [] };
+  const reading = readStackRecord(context, stack);
+  const record = await (scope === 'service' ? reading.catch(() => null) : reading);
+  if (record === null) return { notes: [untilNext(stack)] };
+  const { deployments = [] } = record ?? {};
+  if (!record || deployments.length === 0) return { notes: [] };
+  if (scope !== 'service') refuseUnfinished(context, record, service);
   const undone = deploymentsToUndo(deployments, service, undo.target.spec);
   if (!undone) return { notes: [`its stack has no kept deployment with this revision, so ${untilNext(stack)}`] };
   if (undone.length === 0) return { notes: [] };
@@ -165,7 +200,7 @@ async function planSource(
   const input: DeployInput = {
     ...options,
     stack,
-    bundle,
+    bundle: { ...bundle, variables: { ...uncoveredVariables(steps, setVariables), ...bundle.variables } },
     setVariables,
     keepImages: true,
     basedOn: deployments[0]?.number,
@@ -176,16 +211,26 @@ async function planSource(
     },
     ...(edit && source && !record.source?.git && { source }),
   };
-  const narrow = narrowTo(context, undo, { services: servicesSince(deployments, steps), scope, notes, onRestored });
-  const basis: Basis = { type: 'rollback', images: to ? imagesAfter(deployments, to) : new Map(), overrides, narrow };
+  const narrow = narrowTo(context, undo, { services: servicesSince(deployments, steps), notes, onRestored });
+  const effects: string[] = [];
+  const review = async (writes: Writes): Promise<void> => {
+    effects.push(...(await effectsOf(context, undo, writes)));
+    if (effects.length === 0 || scope === 'stack') return;
+    throw new PhotonError('invalid_argument', `the rollback would also change ${effects.join('; ')}; nothing was written`, {
+      where: `service/${service}`,
+      next: 'To roll back all of that, add --scope stack',
+    });
+  };
+  const basis: Basis = { type: 'rollback', images: to ? imagesAfter(undone, to) : new Map(), overrides, narrow, review };
   return {
     notes,
+    effects,
     pausesCommits: !!(edit && record.source?.git),
     deployment: [{ ...context, directories: keptDirectories(directories) }, input, basis],
   };
 }
 
-interface Narrowing extends Pick<RolloutUndoInput, 'scope'> {
+interface Narrowing {
   /** The other services that may change. */
   services: ReadonlySet<string>;
   notes: readonly string[];
@@ -193,7 +238,7 @@ interface Narrowing extends Pick<RolloutUndoInput, 'scope'> {
 }
 
 /** Returns the function that limits a deployment to the rollback, and gives the service exactly its revision. */
-function narrowTo(context: UndoContext, { restore, stored, target }: Undo, { notes, onRestored, scope, services }: Narrowing) {
+function narrowTo(context: UndoContext, { restore, stored, target }: Undo, { notes, onRestored, services }: Narrowing) {
   return async (planned: readonly Change[], replan: Replan): Promise<Change[]> => {
     const { name, stack = '' } = stored;
     const isApp = (change: Change): boolean => isService(change) && !isOfDatabase(change.record as Service);
@@ -203,16 +248,43 @@ function narrowTo(context: UndoContext, { restore, stored, target }: Undo, { not
     onRestored?.(record);
     const records = [record, ...apps.filter((one) => one !== converted && services.has(one.name))];
     const [own, ...rest] = await replan(records.map((one) => ({ ...manifestOf(context, one, `stack ${stack}`), isStored: true })));
-    const others = rest.filter(({ verdict }) => verdict !== 'unchanged');
-    const names = listed(others.map(({ manifest }) => manifest.ids.join()));
-    if (others.length > 0 && scope !== 'stack')
-      throw new PhotonError('invalid_argument', `what has changed it has also changed ${names}; nothing was written`, {
-        where: `service/${name}`,
-        next: 'To roll back all of them, add --scope stack',
-      });
-    own?.notes.push(...notes, ...(others.length > 0 ? [`that also rolls back ${names}`] : []));
+    own?.notes.push(...notes);
     if (converted && specDigestOf(converted) !== specDigestOf(target.spec))
       own?.notes.push(`the revision has settings that are not from its stack, and the next deployment of ${stack} replaces those`);
-    return [...planned.filter((change) => !isApp(change)), ...(own ? [own] : []), ...others];
+    // An unchanged job would still get a run, if its last one has failed.
+    return [...planned.filter((change) => !isApp(change) && isChanged(change)), ...(own ? [own] : []), ...rest.filter(isChanged)];
   };
+}
+
+const isChanged = ({ verdict }: Change): boolean => verdict !== 'unchanged';
+
+/** Returns a line for each thing that a deployment changes besides the revision of the service. */
+async function effectsOf(context: UndoContext, { restore, stored }: Undo, { backup, changes, policies, secrets }: Writes) {
+  const about = (subject: string, lines: readonly string[]): string[] => lines.map((line) => `${subject}: ${line}`);
+  const isOwn = (change: Change): boolean => isService(change) && change.manifest.ids[0] === stored.name;
+  const settingsOf = ({ promoted: _promoted, returned_to: _returnedTo, run: _run, ...rest }: Service) =>
+    withoutDefaults('service', rest as Service);
+  const ofRecords = changes.filter(isChanged).flatMap((change) => {
+    const [before, after] = [change.base as Service | undefined, change.record as Service];
+    const { action, differences: all, id, internal_paths: implied = [], kind, notes = [], summary = [], title } = plannedOf(change);
+    if (action === 'create') return about(`${kind}/${id}`, [title ? `created, for the ${title}` : 'created', ...summary, ...notes]);
+    const found = isOwn(change) ? differences(settingsOf(restore(stored)), settingsOf(after)) : all;
+    const plain = differenceLines(found.filter(({ path }) => !implied.includes(path)));
+    const rules = before && isService(change) ? lostAccessRules(before, after) : [];
+    return about(`${kind}/${id}`, [...rules, ...summary, ...plain, ...(isOwn(change) ? [] : notes)]);
+  });
+  // Instances get the version that their record names, but a route gets the current one.
+  const accounts = (await readRecords(context, 'service')).flatMap(({ routes = [], stack }) =>
+    stack === stored.stack ? routes.map((one) => one.basic_auth) : [],
+  );
+  const present = await readRecords(context, 'secret', [stored.stack ?? '']);
+  const replaced = secrets.filter(
+    ({ name, version }) => accounts.includes(name) && present.find((one) => one.name === name)?.versions[0]?.version !== version,
+  );
+  return [
+    ...ofRecords,
+    ...policies.map(({ policy_id: id }) => `policy/${id}: deleted`),
+    ...replaced.map((one) => `${secretTitle(one)}: other accounts for the access rule basic_auth`),
+    ...about(`stack/${stored.stack}`, differenceLines(differences(backup.before ?? {}, backup.after ?? {}, '$.backup'))),
+  ];
 }

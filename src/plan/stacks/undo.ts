@@ -4,7 +4,7 @@ import { revisionOf } from '#model/apps/revision.ts';
 import type { Deployment, Service, Stack } from '#model/core/generated.ts';
 import { ownField, sameJson } from '#model/core/json.ts';
 import type { RevisionSpec } from '#plan/apps/rollouts/spec.ts';
-import { keepsFiles } from './deployments.ts';
+import { isWhole, keepsFiles } from './deployments.ts';
 import { overridesOf, overridesWith } from './overrides.ts';
 
 type Spec = Parameters<typeof revisionOf>[0];
@@ -46,7 +46,7 @@ export function deploymentsToUndo(deployments: readonly Deployment[], service: s
 /** The part of a deployment's content that a rollback compares. */
 interface Source {
   overrides?: Stack['overrides'];
-  bundle: unknown;
+  bundle: { variables: Record<string, string> };
   directories: Record<string, string>;
   variables: Record<string, string>;
 }
@@ -79,6 +79,17 @@ export function restoredVariables(steps: readonly Step[], stored: Readonly<Recor
   );
 }
 
+/** Returns the values of the shell that return if these variables of the cluster are removed. Content lacks those that the cluster has. */
+export function uncoveredVariables(steps: readonly Step[], restored: Readonly<Record<string, string | null>>): Record<string, string> {
+  return Object.fromEntries(
+    Object.keys(restored).flatMap((name) => {
+      const first = steps.findLast(({ after, before }) => ownField(before.variables, name) !== ownField(after.variables, name));
+      const value = ownField(first?.before.bundle.variables ?? {}, name) as string | undefined;
+      return restored[name] === null && value !== undefined ? [[name, value] as const] : [];
+    }),
+  );
+}
+
 /** Returns the overrides of a stack without what the steps have changed for a service. */
 export function restoredOverrides(steps: readonly Step[], { overrides }: Pick<Stack, 'overrides'>, service: string) {
   const own = steps.reduce(
@@ -105,6 +116,25 @@ function undoList<T>(present: T[] | undefined, before: T[] | undefined, after: T
 export function servicesSince(deployments: readonly Deployment[], steps: readonly Step[]): Set<string> {
   const oldest = steps.at(-1)?.deployment.number ?? Infinity;
   return new Set(deployments.flatMap(({ dropped = [], number, services = [] }) => (number < oldest ? [] : [...services, ...dropped])));
+}
+
+/** Returns the latest deployment if it is the rollback of a service, concerns this one, and has not written all of its records. */
+export function unfinishedUndo([latest]: readonly Deployment[], service: string): Deployment | undefined {
+  const { origin, services = [] } = latest ?? {};
+  return latest && origin?.rolled_back && !isWhole(latest) && [origin.rolled_back, ...services].includes(service) ? latest : undefined;
+}
+
+/** Returns a sentence for each access rule that no longer applies as it did to a path that the service still serves. */
+export function lostAccessRules({ routes: had = [] }: Service, { routes: has = [] }: Service): string[] {
+  return had.flatMap((route) => {
+    const { host, path = '' } = route;
+    const [serving] = has
+      .filter((one) => one.host === host && (path || '/').startsWith(one.path ?? '/'))
+      .sort((a, b) => (b.path?.length ?? 0) - (a.path?.length ?? 0));
+    return (['allow', 'basic_auth', 'forward_auth'] as const)
+      .filter((rule) => serving && route[rule] !== undefined && !sameJson(route[rule], serving[rule]))
+      .map((rule) => `${host}${path} ${serving?.[rule] === undefined ? 'loses its' : 'gets another'} access rule ${rule}`);
+  });
 }
 
 /** Returns a converted service with the scale of its record: a rollback neither starts nor stops replicas. */

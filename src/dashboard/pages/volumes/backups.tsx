@@ -67,6 +67,15 @@ function State({ backup_at: last, problems: [problem], readable_backup_at: reada
   return last === readable ? <Status tone="idle">Readable</Status> : <Status tone="warn">Not checked</Status>;
 }
 
+const inState = 'Its row under Backups, on this page, shows its progress and its result.';
+const inMoves = 'Moves and restores, on this page, shows its progress and its result.';
+
+const started = (title: string, progress: string) => () => (
+  <Notice tone="busy" title={title}>
+    <p>{progress}</p>
+  </Notice>
+);
+
 function Actions({ backups, warning }: { backups: Backups; warning: string | undefined }) {
   const [chosen, setChosen] = useState<string>();
   const { snapshots, stack } = backups;
@@ -93,6 +102,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
         operation="runBackup"
         input={{ slots }}
         command={ctl('backup', 'run', slots)}
+        showResult={started(`A backup of ${slots} is requested`, inState)}
         {...common('a new backup starts now')}
       />
       {snapshot !== undefined && (
@@ -103,6 +113,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             operation="runBackup"
             input={{ slots, task: 'verify', snapshot }}
             command={ctl('backup', 'verify', slots, snapshot)}
+            showResult={started(`The verification of backup ${snapshot} is requested`, inState)}
             {...common('the node restores it to a scratch volume, and checks it')}
           >
             {choice}
@@ -114,6 +125,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             operation="restoreBackup"
             input={{ slots, snapshot }}
             command={ctl('backup', 'restore', slots, snapshot)}
+            showResult={started(`The restore of ${slots} from backup ${snapshot} has started`, inMoves)}
             {...common('the service stops, and starts on the backup; its present data is kept as another volume')}
           >
             {warning !== undefined && <Notice tone="warn" title={warning} />}

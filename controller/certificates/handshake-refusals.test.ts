@@ -5,6 +5,12 @@ import type { Clock, Log } from '#platform/ports.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 import { Refusals } from './handshake-refusals.ts';
 
+const auditInto = (records: Act[]) => ({
+  commit: (_: unknown, acts: readonly Act[]) => Promise.resolve({ status: 'done' as const, revision: records.push(...acts) }),
+  close: () => Promise.resolve(),
+});
+const log: Log = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined, child: () => log };
+
 test('continuous refusals reach the audit soon, in few records, and none is lost', async () => {
   let nowMs = 0;
   let due: { atMs: number; run: () => void } | undefined;
@@ -13,12 +19,7 @@ test('continuous refusals reach the audit soon, in few records, and none is lost
     return { cancel: () => undefined };
   };
   const records: Act[] = [];
-  const audit = {
-    commit: (_: unknown, acts: readonly Act[]) => Promise.resolve({ status: 'done' as const, revision: records.push(...acts) }),
-    close: () => Promise.resolve(),
-  };
-  const log: Log = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined, child: () => log };
-  const refusals = new Refusals({ audit, log, clock: { ...systemClock, monotonic: () => nowMs, after } });
+  const refusals = new Refusals({ audit: auditInto(records), log, clock: { ...systemClock, monotonic: () => nowMs, after } });
   const secondsOfDay = 86_400;
   for (let second = 0; second < secondsOfDay; second++) {
     nowMs = second * 1000;
@@ -35,4 +36,14 @@ test('continuous refusals reach the audit soon, in few records, and none is lost
     records.reduce((sum, { count = 0 }) => sum + count, 0),
     secondsOfDay,
   );
+});
+
+test('the refusals of 1,000 users become few records, and none is lost', async () => {
+  const records: Act[] = [];
+  const clock = { ...systemClock, monotonic: () => 0, after: () => ({ cancel: () => undefined }) };
+  const refusals = new Refusals({ audit: auditInto(records), log, clock });
+  for (let at = 0; at < 1000; at++)
+    refusals.noteAtOnce({ actor: `u${at}`, action: 'login_refused', subject: '10.0.0.9', reason: 'password' });
+  await refusals.flush();
+  assert.deepEqual([records.length, records.reduce((sum, { count = 0 }) => sum + count, 0)], [251, 1000]);
 });

@@ -22,6 +22,8 @@ const maxBurst = 20;
 const maxKinds = 50;
 /** Of one actor, in `noteAtOnce`; then one every half hour. */
 const maxAtOnce = 5;
+/** Of all actors together, in `noteAtOnce`. */
+const allAtOnce = { burst: 200, refillMs: 5 * 60_000 };
 
 export class Refusals {
   readonly #audit: AuditChain;
@@ -29,6 +31,7 @@ export class Refusals {
   readonly #log: Log;
   readonly #counted = new Map<string, Required<Refused>>();
   readonly #atOnce: FailureLimit;
+  readonly #allAtOnce: FailureLimit;
   #timer: Timer | undefined;
   /** When the records written so far would end if they were written every half hour; monotonic. */
   #lastsMs = 0;
@@ -38,11 +41,12 @@ export class Refusals {
     this.#clock = clock;
     this.#log = log;
     this.#atOnce = new FailureLimit({ clock, burst: maxAtOnce, refillMs: everyMs, maxAddresses: 4096 });
+    this.#allAtOnce = new FailureLimit({ clock, ...allAtOnce, maxAddresses: 1 });
   }
 
-  /** As `note`, but no other refusals delay the first ones of this actor. The caller must limit the number of such actors. */
+  /** As `note`, but writes the first refusals of this actor at once, unless those of many actors have used up the common budget. */
   noteAtOnce(refused: Refused): void {
-    if (this.#atOnce.fail(refused.actor) === 'limited') this.note(refused);
+    if (this.#atOnce.fail(refused.actor) === 'limited' || this.#allAtOnce.fail('all') === 'limited') this.note(refused);
     else contain('refusals', undefined, () => this.#write([{ count: 1, ...refused }]))();
   }
 

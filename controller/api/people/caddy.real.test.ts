@@ -10,7 +10,7 @@ import { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { startCaddy } from '#e2e/harness/servers/caddy.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { secretKey } from '#model/secrets/secrets.ts';
+import { proxyKey, secretKey } from '#model/secrets/secrets.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
@@ -25,7 +25,13 @@ test("behind Caddy, a client counts with its own address and the dashboard's ori
   t.after(() => Promise.all([caddy.stop(), api.close()]));
   const { issuing, root } = api.authorities;
   const { address, secrets } = api.apis[0] ?? assert.fail();
-  const table = { revision: 1, listen: [':443'], routes: [], dashboard: { host, ip: '127.0.0.1', port: address.port, peers: [] } };
+  const table = {
+    revision: 1,
+    listen: [':443'],
+    routes: [],
+    secrets: [{ ...proxyKey, version: '0'.repeat(16) }],
+    dashboard: { host, ip: '127.0.0.1', port: address.port, peers: [] },
+  };
 
   const [action] = planRouteSecrets({
     caddy: { mode: 'external', table },

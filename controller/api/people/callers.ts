@@ -192,7 +192,11 @@ function bearerOf({ headers }: FastifyRequest): string | undefined {
 }
 
 function refuseCrossSite(request: FastifyRequest): void {
-  if (isCrossSite(request.headers, originOf(request))) throw new PhotonError('api_denied', 'other web pages may not use this API');
+  const origin = originOf(request);
+  if (isCrossSite(request.headers, origin))
+    throw new PhotonError('api_denied', 'other web pages may not use this API', {
+      next: `The controller got this request for ${origin}. If you opened another address, let your reverse proxy pass the header Host on, with the port`,
+    });
 }
 
 function tooMany(): HttpError {

@@ -173,6 +173,12 @@ describe('tokens, links and sessions', () => {
     assert.equal((await api.call('createLoginLink', {}, caller)).status, 409);
   });
 
+  test('a login through a proxy that rewrites Host is refused with the origin that the controller saw', async () => {
+    const headers = { origin: 'https://cloud.example', 'x-forwarded-host': 'cloud.example' };
+    const { body, status } = await post(api, loginPaths.link, { token: 'any' }, { agent, headers });
+    assert.deepEqual([status, JSON.stringify(body).includes(`this request for ${api.url()}.`)], [403, true]);
+  });
+
   test('a foreign page gets nothing with a cookie or a certificate, and logs no browser in or out', async () => {
     const foreign = [
       { origin: 'https://evil.example' },

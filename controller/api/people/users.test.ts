@@ -64,11 +64,11 @@ describe('users', () => {
     return { agent, headers: halvesOf(accepted) };
   }
   const addUser = async (name: string, ...roles: RoleBinding[]) => accept(await invite(api, root, { name, roles }));
-  async function tokenOf(operation: string, input: object, caller: TestRequest): Promise<TestRequest & { id: string }> {
+  async function tokenOf(operation: string, input: object, caller: TestRequest): Promise<TestRequest & { id: string; endsWith: unknown }> {
     const { body, status } = await api.call(operation, { ttlMs: 3_600_000, ...input }, caller);
     assert.equal(status, 200, JSON.stringify(body));
-    const { id, token } = body as { id: string; token: string };
-    return { id, agent, headers: { authorization: `Bearer ${token}` } };
+    const { ends_with: endsWith, id, token } = body as { id: string; token: string; ends_with?: string };
+    return { id, endsWith, agent, headers: { authorization: `Bearer ${token}` } };
   }
   const viewer = [{ role: 'viewer' as const }];
   const opens = async ({ headers }: TestRequest) =>
@@ -315,6 +315,28 @@ describe('users', () => {
     }
   });
 
+  test('a promotion revives no invitation, even after an interrupted demotion', async () => {
+    const session = await addUser('ida', { role: 'admin' });
+    const key = keyOf('demo', 'user', 'ida');
+    const record = JSON.parse((await api.store.get(key)).kv?.value ?? '') as object;
+    const setRole = async (role: string) => assert.equal(await statusOf('setUserRoles', { name: 'ida', roles: [{ role }] }, root), 200);
+    const putRole = (role: string) => api.put(key, { ...record, roles: [{ role }] });
+    const other = await invite(api, root, { name: 'ida-other', roles: viewer });
+    for (const [at, [demote, promote]] of (
+      [
+        [setRole, putRole],
+        [putRole, setRole],
+      ] as const
+    ).entries()) {
+      const kept = await invite(api, session, { name: `ida-${at}`, roles: viewer });
+      await setRole('admin');
+      assert.equal(await opens(kept), true);
+      await demote('viewer');
+      await promote('admin');
+      assert.deepEqual([await opens(kept), await opens(other)], [false, true]);
+    }
+  });
+
   test('an invitation ends with the token or certificate that has created it, but outlives a session', async (t) => {
     const pass = stopTime(t);
     const session = await addUser('uma', { role: 'admin' });
@@ -360,6 +382,7 @@ describe('users', () => {
     const first = await tokenOf('createApiToken', { role: 'admin', name: 'first' }, personal);
     const second = await tokenOf('createApiToken', { role: 'admin', name: 'second', ttlMs: 86_400_000 }, await browserOf(api, first));
     const third = await tokenOf('createApiToken', { role: 'viewer', name: 'third' }, second);
+    assert.deepEqual([first.endsWith, second.endsWith, third.endsWith], [undefined, first.id, second.id]);
     await accept(await invite(api, second, { name: 'mole', roles: viewer }));
     const { tokens, users } = await revoke(personal);
     assert.deepEqual([tokens.map(({ name }) => String(name)).sort(), users], [['first', 'second', 'third'], ['mole']]);

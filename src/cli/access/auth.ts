@@ -1,6 +1,7 @@
 // auth whoami|can-i: shows the caller's name and roles, and whether they allow an operation.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
+import { roleIn } from '#plan/access/person.ts';
 import { printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
@@ -11,10 +12,13 @@ export function addAuthCommands(program: Command): void {
     .command('whoami')
     .description('show your name in the audit, and your roles')
     .run(async (context) => {
-      printText(context, await context.ops.whoAmI(), ({ name, roles }) => {
+      const person = await context.ops.whoAmI();
+      printText(context, person, ({ name, roles }) => {
         const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack]);
         return renderTable(['NAME', 'ROLE', 'STACK'], rows, context.terminal.colour);
       });
+      if (roleIn(person) === 'operator' && (await context.ops.canI({ operation: 'inviteUser' })).allowed)
+        context.terminal.err("As root on a controller's machine, you are admin for user, token, session, passkey and dashboard\n");
     });
   group
     .command('can-i <operation>')

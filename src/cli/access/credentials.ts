@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
+import type { NewPipelineToken } from '#ops/access/credentials.ts';
 import type { CredentialSummary, RemainingAccess } from '#ops/access/logins.ts';
 import { personRoles } from '#plan/access/person.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
@@ -62,11 +63,13 @@ function addCreateCommand(group: Command): void {
     .option('--personal', 'act as you, and end with your user (default: a token for a pipeline, which stays)', false)
     .run(async (context, { name, personal, role, stack: stacks, ttl: ttlMs }) => {
       const { ops, terminal } = context;
-      const created = personal
+      const created: NewPipelineToken | undefined = personal
         ? await ops.createPersonalToken({ name, role, stacks, ttlMs })
         : role && (await ops.createApiToken({ name, role, stacks, ttlMs }));
       if (!created) throw new PhotonError('invalid_argument', 'a token for a pipeline needs --role', { expected: personRoles.join(', ') });
-      printResult(context, created, ({ expires_at: end, id, roles, token, user }) => {
+      printResult(context, created, ({ ends_with: source, expires_at: end, id, roles, token, user }) => {
+        if (source !== undefined)
+          terminal.err(`This token ends with the token ${visible(source)} that you use. For one that stays, log in as a user.\n`);
         terminal.err(`token ${id} acts as ${visible(user)}, and is ${describeRoles(roles)} until ${end}. It is shown only now:\n`);
         terminal.out(`${token}\n`);
       });

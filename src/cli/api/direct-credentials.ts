@@ -1,11 +1,12 @@
 // Users, tokens, sessions and passkeys for an operator that is connected to the store itself, and writes their records there.
-import { existsSync } from 'node:fs';
 import { controllerApis, listedCertificate, type PersonOptions } from '#api/person.ts';
 import { timestamp } from '#model/core/time.ts';
 import { installPaths } from '#model/install/installation.ts';
+import { canI, type CanIInput, operationName } from '#ops/access/auth.ts';
 import type { CredentialsContext } from '#ops/access/logins.ts';
 import * as users from '#ops/access/users.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import { hasGenerationOf } from '#pki/ca/authority.ts';
 import { fingerprintSha256, readCertificate, readCertificates } from '#pki/x509/certificate.ts';
 import { type Holder, holderOfDirectAccess } from '#plan/access/credentials.ts';
 import { Credentials } from '#store/access/credentials.ts';
@@ -14,19 +15,27 @@ import * as operations from '#ops/access/credentials.ts';
 
 type Operation = (context: CredentialsContext, input: never) => Promise<unknown>;
 
-/** Returns the operations on users and credentials. `hasPassword`: the store knows the user by a password. */
+/** Returns the operations on users and credentials, and a `canI` that knows their roles. `hasPassword`: the store knows the user by a password. */
 export function credentialOperations(context: OpContext, personOf: () => PersonOptions, hasPassword: boolean): Partial<Operations> {
   const run = (operation: Operation) => async (input: unknown) => {
     const holder = await holderOf(personOf(), hasPassword);
     const logins = { credentials: new Credentials(context), holder, urls: () => controllerApis(context) };
     return operation({ ...context, logins }, input as never);
   };
-  return Object.fromEntries(Object.entries({ ...operations, ...users }).map(([name, operation]) => [name, run(operation)]));
+  const own = Object.fromEntries(Object.entries({ ...operations, ...users }).map(([name, operation]) => [name, run(operation)]));
+  return {
+    ...own,
+    canI: async (input: CanIInput) => {
+      if (!Object.hasOwn(own, operationName(input.operation))) return canI(context, input);
+      const { roles, user } = await holderOf(personOf(), hasPassword);
+      return canI({ ...context, person: { name: user, roles } }, input);
+    },
+  };
 }
 
 async function holderOf(person: PersonOptions, hasPassword: boolean): Promise<Holder> {
   const [der] = person.certificate ? readCertificates(person.certificate.certPem) : [];
   const certificate = der && { fingerprint_sha256: fingerprintSha256(der), expires_at: timestamp(readCertificate(der).notAfter) };
-  const hasCaKeys = process.getuid?.() === 0 && existsSync(installPaths.ca);
+  const hasCaKeys = process.getuid?.() === 0 && (await hasGenerationOf(installPaths.ca, person.clusterId));
   return holderOfDirectAccess({ user: person.user, certificate, listed: der && (await listedCertificate(person)), hasPassword, hasCaKeys });
 }

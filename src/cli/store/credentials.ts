@@ -3,16 +3,16 @@ import { join, resolve } from 'node:path';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import type { ClientCertificate } from '#model/core/generated.ts';
+import type { ClientCertificate, Credential } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type DirectRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
-import { includesRoles } from '#plan/access/credentials.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
+import { endsWithDirectAccess } from '#plan/access/credentials.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
+import { visible } from '#platform/terminal.ts';
 import type { Write } from '#store/commit.ts';
-import { Credentials, type CredentialsOptions, deletionOf } from '#store/access/credentials.ts';
+import { Credentials, deletionOf } from '#store/access/credentials.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
 import type { DirectContext } from '#cli/core/context.ts';
@@ -52,9 +52,11 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     if (revoke) {
       await access.revoke(client);
       const listed = (await certificatesOf(admin, user)).map(({ key, modRevision }) => ({ key, expect: modRevision }));
-      const writes = [...listed, ...(await loginsBeyond(admin, user, []))];
+      const ended = await loginsBeyond(admin, user, undefined);
+      const writes = [...listed, ...ended.map(deletionOf)];
       await commitAudited(admin, { writes }, [{ action: 'access_revoked', subject: `person/${user}` }]);
       printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
+      noteInvitations(context, ended);
       return exitCodes.done;
     }
     const currentRole = async () => (await access.people(user)).find((one) => one.user === user)?.role;
@@ -66,9 +68,8 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     await access.grant(client);
     const granted = await currentRole();
     const issued = storeCa.client(client, lifetimeMs);
-    const writes = granted
-      ? [...(await listings(admin, { user, role: granted }, issued)), ...(await loginsBeyond(admin, user, [{ role: granted }]))]
-      : [];
+    const ended = granted ? await loginsBeyond(admin, user, granted) : [];
+    const writes = granted ? [...(await listings(admin, { user, role: granted }, issued)), ...ended.map(deletionOf)] : [];
     await commitAudited(admin, { writes }, [{ action: 'access_granted', subject: `person/${user}`, ...(granted && { reason: granted }) }]);
     const configFile = out === undefined ? context.configFile : join(resolve(out), 'config.toml');
     const written = await saveCredentials(configFile, { clusterId, endpoints: admin.endpoints, issued, caFile: foreignCa });
@@ -76,6 +77,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     printResult(context, { user, role: granted, config_file: written, expires_at: until }, () =>
       terminal.out(`${user} has the role ${granted} until ${until}: photoncloud-ctl --config ${written}\n`),
     );
+    noteInvitations(context, ended);
     return exitCodes.done;
   });
 }
@@ -95,8 +97,13 @@ async function certificatesOf(context: DirectContext, user: string): Promise<Ent
   return (await readEntries(context, 'client-certificate')).filter(({ record }) => record.user === user);
 }
 
-/** Deletes the user's sessions and links with more roles: a certificate without a record would not end them. */
-async function loginsBeyond(context: CredentialsOptions, user: string, roles: RoleBinding[]): Promise<Write[]> {
-  const all = await new Credentials(context).list();
-  return all.filter(({ record }) => record.user === user && !includesRoles(roles, record.roles)).map(deletionOf);
+/** Returns the user's sessions, links and invitations that need more than the role `kept`: a certificate without a record would not end them. */
+async function loginsBeyond(context: DirectContext, user: string, kept: StorePerson['role'] | undefined): Promise<Entry<Credential>[]> {
+  const listed = (await certificatesOf(context, user)).map(({ record }) => record);
+  return (await new Credentials(context).list()).filter(({ record }) => endsWithDirectAccess(record, { user, kept, listed }));
+}
+
+function noteInvitations({ terminal }: DirectContext, ended: readonly Entry<Credential>[]): void {
+  const names = ended.flatMap(({ record }) => (record.type === 'invitation' ? record.user : []));
+  if (names.length > 0) terminal.err(`Its open invitations have ended. Invite these users again: ${visible(names.join(', '))}\n`);
 }

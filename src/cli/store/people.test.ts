@@ -7,7 +7,9 @@ import { after, before, test } from 'node:test';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
 import { runHere } from '#cli/testing/run.ts';
-import { saveAuthorities } from '#pki/ca/authority.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { installPaths } from '#model/install/installation.ts';
+import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { directRoles } from '#plan/access/access-roles.ts';
 import { StoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
@@ -122,4 +124,41 @@ test('a person keeps the role until an administrator names another; doctor and s
   assert.doesNotMatch(await done(undefined, 'store', 'credentials', '--list', ...ca()), /anna/);
   const audit = await done(undefined, 'audit', 'list', '--subject', 'operator-anna@demo');
   assert.match(audit, /access_granted .* admin .*\n.*access_granted .* operator .*\n.*access_granted .* operator .*\n.*access_revoked/);
+});
+
+test('revoking or lowering a certificate ends its invitations, and a renewal keeps them', async (t) => {
+  const store = openEtcd({ endpoints: [server.url], ...certificates.write('admin', { kind: 'operator', name: 'admin' }) });
+  t.after(() => store.close());
+  const key = keyOf('demo', 'credential', 'invitation', 'a'.repeat(16));
+  // As root on a controller's machine creates it, with any role in the store.
+  const inviter = { user: 'operator-dora@demo', sources: [`unlisted/${'b'.repeat(64)}`] };
+  const invitation = { type: 'invitation', id: 'a'.repeat(16), user: 'mallory', roles: [{ role: 'admin' }], sources: [], inviter };
+  const value = JSON.stringify({ ...invitation, created_at: '2026-01-01T00:00:00Z' });
+  const survives = async (name: string, ...flags: string[]): Promise<boolean> => {
+    await store.transact([], [{ type: 'put', key, value }]);
+    const { code, err } = await ctl(undefined, 'store', 'credentials', ...ca(), '--name', name, ...flags);
+    const isKept = (await store.get(key)).kv !== undefined;
+    assert.deepEqual([code, err.includes('Invite these users again: mallory')], [0, !isKept], err);
+    return isKept;
+  };
+  const out = ['--out', join(dir, 'dora')];
+  await credentials('dora', '--role', 'admin');
+  assert.equal(await survives('dora', ...out), true);
+  assert.equal(await survives('dora', ...out, '--role', 'operator'), false);
+  assert.equal(await survives('dora', ...out), true);
+  assert.equal(await survives('ben', '--revoke'), true);
+  assert.equal(await survives('dora', '--revoke'), false);
+});
+
+test('whoami and can-i say that root is an admin for users, but only with the CA of this cluster', async (t) => {
+  const answers = async () => [
+    (await ctl('operator', 'auth', 'whoami')).err.includes('you are admin'),
+    (await ctl('operator', 'auth', 'can-i', 'invite-user')).code,
+  ];
+  t.mock.method(process as { getuid(): number }, 'getuid', () => 0);
+  const caDir = t.mock.property(installPaths as { ca: string }, 'ca', join(dir, 'ca'));
+  assert.deepEqual(await answers(), [true, 0]);
+  await saveAuthorities(join(dir, 'other-ca'), createAuthorities({ clusterId: 'other', now: Date.now() }));
+  caDir.mock.mockImplementation(join(dir, 'other-ca'));
+  assert.deepEqual(await answers(), [false, 1]);
 });

@@ -3553,7 +3553,7 @@ export interface IngressTable {
     is_claimed?: boolean;
   };
   /**
-   * The secrets of the routes. The node gets exactly these versions.
+   * The secrets of the routes. The node gets exactly these versions, but always the current key of the dashboard's route.
    *
    * @maxItems 100000
    *

@@ -41,8 +41,7 @@ export interface CanIInput {
  * @role viewer for stacks
  */
 export async function canI(context: OpContext, { operation, stack }: CanIInput): Promise<{ allowed: boolean; reason?: string }> {
-  const name = operation.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
-  const rule = ownField(operationRules, name) as OperationRule | undefined;
+  const rule = ownField(operationRules, operationName(operation)) as OperationRule | undefined;
   if (!rule) {
     const known = Object.keys(operationRules).map((one) => one.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`));
     const near = nearest(operation, known);
@@ -52,4 +51,9 @@ export async function canI(context: OpContext, { operation, stack }: CanIInput):
   }
   const reason = whyForbidden(await whoAmI(context), { type: 'operation', rule, stack });
   return reason === undefined ? { allowed: true } : { allowed: false, reason };
+}
+
+/** Returns `deployStack` for `deploy-stack`. */
+export function operationName(text: string): string {
+  return text.replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }

@@ -50,19 +50,25 @@ export interface PersonalTokenOptions extends Omit<ApiTokenOptions, 'role'> {
 
 type NewToken = CredentialSummary & { token: string };
 
+export interface NewPipelineToken extends NewToken {
+  /** The id of the pipeline's token that has created it, and whose revocation ends it. */
+  ends_with?: string;
+}
+
 /**
  * Creates the token of a pipeline, which acts as `pipeline/NAME`. Only this result has the secret. The token outlives its creator's login,
  * so it needs an operator. If the token of a pipeline creates it, it ends with that one. Throws `invalid_argument`, `api_denied`, `already_exists`.
  * @role operator, changes, secret
  */
-export async function createApiToken(context: CredentialsContext, options: ApiTokenOptions): Promise<NewToken> {
+export async function createApiToken(context: CredentialsContext, options: ApiTokenOptions): Promise<NewPipelineToken> {
   const roles = rolesIn(options.role, options.stacks);
   const { holder } = context.logins;
   const refusal = tokenRefusal(holder, roles);
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
   const { creator, tokens } = await lineageOf(context);
   const fields = { roles, ...boundToPipeline(holder), first_creator: creator, ...(tokens && { created_with: tokens }) };
-  return createToken(context, options, (name) => `pipeline/${name}`, fields);
+  const source = sourceIdOf(fields, 'token');
+  return { ...(await createToken(context, options, (name) => `pipeline/${name}`, fields)), ...(source && { ends_with: source }) };
 }
 
 /**

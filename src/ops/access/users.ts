@@ -3,7 +3,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { User } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { boundToInviter, describeRoles, holderOfUser, isOfUser, manages, sourceIdOf } from '#plan/access/credentials.ts';
+import { boundToInviter, describeRoles, holderOfUser, includesRoles, isOfUser, manages, sourceIdOf } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/person.ts';
 import { type LoginMethod, methodsOf, stateOf, type UserState } from '#plan/access/users.ts';
 import {
@@ -99,8 +99,13 @@ export async function setUserRoles(
   context: CredentialsContext,
   { name, roles }: { name: string; roles: RoleBinding[] },
 ): Promise<{ name: string; roles: RoleBinding[]; remaining: RemainingAccess }> {
+  const { credentials } = context.logins;
+  // The role would revive the invitations that an interrupted demotion has left.
+  if (includesRoles(roles, [{ role: 'admin' }])) await credentials.deleteEndedInvitations();
   const user = await change(context, name, 'user_roles_changed', (before) => ({ ...existing(name, before), roles: checkedRoles(roles) }));
-  return { name, roles: user.roles, remaining: await remainingAccess(context, { user: name, kept: user.roles }) };
+  const remaining = await remainingAccess(context, { user: name, kept: user.roles });
+  await credentials.deleteEndedInvitations();
+  return { name, roles: user.roles, remaining };
 }
 
 /**

@@ -95,6 +95,13 @@ export async function listGenerations(caDir: string): Promise<string[]> {
   return names.filter((name) => /^[0-9a-f]{16}$/.test(name)).sort();
 }
 
+/** Checks whether a CA directory is readable, and has a generation of this cluster. Reads no key, and so needs no passphrase. */
+export async function hasGenerationOf(caDir: string, clusterId: string): Promise<boolean> {
+  const ids = await listGenerations(caDir).catch(() => []);
+  const read = await Promise.allSettled(ids.map((id) => loadCertificate(join(caDir, id, authorityFiles.issuingCert))));
+  return read.some((one) => one.status === 'fulfilled' && clusterOf(one.value.certificate) === clusterId);
+}
+
 /** Reads all generations of a CA directory, oldest first: at least one, and of one cluster. Throws `invalid_config`. */
 export async function loadAuthorities(caDir: string, passphrase?: string): Promise<[Authorities, ...Authorities[]]> {
   const found: Authorities[] = [];

@@ -88,6 +88,18 @@ export function holderOfDirectAccess({ certificate, hasCaKeys, hasPassword, list
   return holderOfCertificate({ ...certificate, user: listed?.user ?? user, role: hasCaKeys ? 'admin' : 'operator' }, 'unlisted');
 }
 
+/**
+ * Checks whether a credential ends when a user of the store gets the role `kept`, or none. `listed`: its certificates before the change.
+ * A renewal ends no invitation: root invites with an operator's certificate.
+ */
+export function endsWithDirectAccess(
+  { inviter, roles, user: owner }: Credential,
+  { kept, listed, user }: { user: string; kept: RoleBinding['role'] | undefined; listed: readonly ClientCertificate[] },
+): boolean {
+  if (inviter?.user === user) return kept === undefined || (kept !== 'admin' && listed.some(({ role }) => role === 'admin'));
+  return owner === user && !includesRoles(kept ? [{ role: kept }] : [], roles);
+}
+
 /** Returns the user and the roles of a credential. No session depends on a link or an invitation, which work only once, or on a password. */
 export function holderOfCredential({ expires_at, groups, id, roles, root_expires_at, sources, type, user }: Credential): Holder {
   const end = type === 'token' ? expires_at : root_expires_at;

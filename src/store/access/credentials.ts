@@ -34,7 +34,7 @@ import {
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { ClusterPorts, Guard } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
-import type { Write } from '#store/commit.ts';
+import { commitOne, type Write } from '#store/commit.ts';
 import { getRecord } from '#store/read.ts';
 import { Users } from './users.ts';
 
@@ -162,6 +162,15 @@ export class Credentials {
       if (!entry || (await this.#commit([deletionOf(entry)], entry.record, 'deleted', actor, entry.record.user)).status === 'done') return;
     }
     throw new PhotonError('conflict', `could not delete the ${type}: logins kept changing it`, { next: 'Try again' });
+  }
+
+  /** Deletes the invitations that do not work now. The change that has ended them is in the audit log. */
+  async deleteEndedInvitations(): Promise<void> {
+    for (const entry of await this.list('invitation')) {
+      if (await this.current(entry.record)) continue;
+      const outcome = await commitOne(this.#options.store, { writes: [deletionOf(entry)] });
+      if (outcome.status === 'failed') throw outcome.error;
+    }
   }
 
   /** Saves a password, and ends the other sessions of its user. Throws `conflict` unless the stored one has the revision `expect`. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { proxyKey } from '#model/secrets/secrets.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const host = 'cloud.shop.com';
@@ -55,4 +56,14 @@ test("no service gets the dashboard's host name, or a wildcard that matches it",
     );
   assert.doesNotMatch(JSON.stringify(tableOf('n3')), /cloud/);
   assert.equal(cluster.status('web')?.conditions[0]?.reason, 'host_reserved');
+});
+
+test('only the tables with the dashboard have the version of the proxy key, and follow its replacement', () => {
+  const { cluster, tableOf } = serving();
+  assert.deepEqual(tableOf('n1')?.secrets, [{ ...proxyKey, version: '0'.repeat(16) }]);
+  for (const version of ['a'.repeat(16), 'b'.repeat(16)]) {
+    const versions = [{ version, created_at: '2026-01-01T00:00:00Z', created_by: 'controller' }];
+    cluster.put('secret', { ...proxyKey, versions }, proxyKey.scope, proxyKey.name);
+    assert.deepEqual([tableOf('n1')?.secrets, tableOf('n3')?.secrets], [[{ ...proxyKey, version }], undefined]);
+  }
 });

@@ -2,7 +2,7 @@
 // Guarantees: an invalid record of a secret keeps the published version, and a kept route keeps its secrets.
 import type { IngressTable } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { type SecretId, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { proxyKey, type SecretId, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { publishedSecretsOf, routeSecretsOf } from '#plan/secrets/consumers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
@@ -38,4 +38,10 @@ export function settleSecrets(
     }
   }
   return settled.size === 0 ? undefined : [...settled.values()].sort((a, b) => (secretKey(a) < secretKey(b) ? -1 : 1));
+}
+
+/** Returns the version of the proxy key for a node that serves the dashboard. While there is no key, a request for any version creates it. */
+export function proxyKeyVersion(context: PlanContext, nodeId: string): SecretVersionId {
+  const published = context.snapshot.tables.ingress.get(nodeId)?.record.secrets?.find((one) => secretKey(one) === secretKey(proxyKey));
+  return { ...proxyKey, version: currentVersion(context, proxyKey, published?.version) ?? '0'.repeat(16) };
 }

@@ -19,7 +19,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { type Claim, keptClaimOf } from './claim.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
 import { settleFloatingAddress } from './floating-address.ts';
-import { settleSecrets } from './route-secrets.ts';
+import { proxyKeyVersion, settleSecrets } from './route-secrets.ts';
 import { fitIntoTable } from './size-limits.ts';
 import { httpsOf, settleHttps } from './https.ts';
 import { settleLocalNames } from './local-names.ts';
@@ -61,7 +61,7 @@ export function planIngress(context: PlanContext): IngressPlan {
   const routed = new Set<string>();
   const hosts = settleHttps(context, claims, conflicts);
   const streamsOf = planStreams(context, conflicts);
-  const secrets = settleSecrets(context, claims, hosts, conflicts);
+  const ofRoutes = settleSecrets(context, claims, hosts, conflicts);
   const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
   const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
@@ -72,6 +72,7 @@ export function planIngress(context: PlanContext): IngressPlan {
     if (!node.entry || node.health !== 'alive') continue;
     const dashboard = dashboards.get(node.id);
     const https = httpsOf(context, node.id, dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts, serving);
+    const secrets = dashboard ? [...(ofRoutes ?? []), proxyKeyVersion(context, node.id)] : ofRoutes;
     const served = { announces: localNames.get(node.id), claims, dashboard, floating: floating.get(node.id), https, secrets, streamsOf };
     for (const called of publish(context, node, node.entry.record, served, unreported)) routed.add(parseCalledName(called).service);
   }

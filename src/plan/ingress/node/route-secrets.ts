@@ -2,7 +2,7 @@
 // Guarantees: the previous version stays in use until its successor has arrived and has passed its check. A certificate that clients do not
 // trust never replaces the one of a host with `tls: acme`.
 import type { IngressTable } from '#model/core/generated.ts';
-import { clusterScope, proxyKey, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { clusterScope, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import type { CaddySnapshot, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 export type SecuredHost = NonNullable<IngressTable['https']>['hosts'][number];
@@ -17,9 +17,8 @@ export interface RouteCertificate {
   isTrusted: boolean;
 }
 
-const dayMs = 86_400_000;
 /** Of 90 days. */
-const renewBeforeMs = 30 * dayMs;
+const renewBeforeMs = 30 * 86_400_000;
 
 /** Returns the id under which the agent caches the certificate of a host. No service can name it. */
 export function certificateId({ host, secret }: SecuredHost): SecretId {
@@ -54,9 +53,7 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
   const hosts = loadedHosts(table);
   const { acme, internal_ca: ca } = table.https ?? {};
   const about = (id: SecretId) => ({ key: actionKey(id), id, reason: 'a route needs it' });
-  // No table names its version. It is fetched each day, as a restore or a lost master key replaces it.
-  const daily = table.dashboard ? [{ ...proxyKey, version: String(Math.floor(nowMs / dayMs)).padStart(16, '0') }] : [];
-  const fetched = [...(table.secrets ?? []), ...daily].flatMap((secret): Need[] => {
+  const fetched = (table.secrets ?? []).flatMap((secret): Need[] => {
     const user = hosts.find((one) => one.secret && secretKey(one.secret) === secretKey(secret));
     if (user && mode !== 'managed') return [];
     const id = user ? certificateId(user) : { scope: secret.scope, name: secret.name };

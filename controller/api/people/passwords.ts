@@ -1,6 +1,6 @@
 // Sets the passwords of users, and logs users in with them.
-// Guarantees: an attempt is counted for all controllers before it is checked. Neither a refusal nor its audit record says whether the
-// password or the code was wrong. A code logs in at most once.
+// Guarantees: an attempt is counted for all controllers before it is checked. Neither a refusal, nor its audit record, nor the store's
+// revision says whether the password or the code was wrong. A code logs in at most once.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { accountPaths, loginPaths, type NewPassword, passwordLength } from '#api/people-protocol.ts';
 import { senderOf } from '#model/core/address.ts';
@@ -51,12 +51,13 @@ async function check(options: LoginOptions, request: FastifyRequest): Promise<{ 
   await countAttempt(options, budgetsOf(hashes, known));
   const isRight = await keys.matches(password, stored, known.includes(hashes.known ?? ''));
   const current = entry && isRight && (await credentials.current(entry.record));
-  const refusal = (): Error => {
+  const refusal = async (hasCountedCode = false): Promise<Error> => {
+    if (!hasCountedCode) await writeDecoy(options);
     const next = 'Try again; each code works only once, and ten wrong ones block the login for hours. Or ask an admin for a new invitation';
     // An unknown name may be a password in the wrong field, so it is not audited.
     return callers.refusal(request, 'password', 'the name, the password or the code is wrong', next, user?.name);
   };
-  if (!entry || !stored || !current) throw refusal();
+  if (!entry || !stored || !current) throw await refusal();
   const used = { ...stored, known_devices: withDevice(hashes, known) };
   if (stored.totp === undefined) return { holder: holderOfCredential(current), spent: writeOf(entry, used) };
   const modRevision = code === '' ? undefined : await countCode(options, entry, stored);
@@ -64,7 +65,7 @@ async function check(options: LoginOptions, request: FastifyRequest): Promise<{ 
   if (modRevision === undefined || step === undefined || step <= (stored.totp_step ?? 0)) {
     // Not in the audit log: it would confirm a guessed password to each viewer.
     options.log.warn({ user: current.user, remote: addressOf(request) }, 'refused a login with the right password and a wrong code');
-    throw refusal();
+    throw await refusal(modRevision !== undefined);
   }
   // This also reverts the count of the right code.
   return { holder: holderOfCredential(current), spent: writeOf({ ...entry, modRevision }, { ...used, totp_step: step }) };
@@ -86,6 +87,15 @@ async function countCode({ clock, store }: LoginOptions, entry: Entry<Credential
   const outcome = await commitOne(store, { writes: [writeOf(entry, { ...stored, codes_full_at: fullAt })] });
   if (outcome.status === 'failed') throw outcome.error;
   return outcome.status === 'done' ? outcome.revision : undefined;
+}
+
+/**
+ * Raises the store's revision, which viewers see, as the count of a wrong code does after the right password. The write has no guard: a
+ * parallel attempt could make that fail.
+ */
+async function writeDecoy({ clock, clusterId, store }: LoginOptions): Promise<void> {
+  const value = encodeRecord({ budget: 'decoy', full_at: timestamp(clock.now()) });
+  await store.transact([], [{ type: 'put', key: keyOf(clusterId, 'login-budget', 'decoy'), value }]);
 }
 
 /** Counts an attempt in the store. Throws `too_many_requests`, and writes nothing, if one of the budgets is used up. */

@@ -448,6 +448,26 @@ describe('users', () => {
     assert.doesNotMatch(JSON.stringify((await api.call('listRecords', { kind: 'audit-record' }, root)).body), /"reason":"code"/);
   });
 
+  test("a refusal raises the store's revision alike for a right and a wrong password", async (t) => {
+    const pass = stopTime(t);
+    await accept(await invite(api, root, { name: 'olga', roles: [{ role: 'viewer' }] }), { totp: { seed, code: codeOf(seed, pass(0)) } });
+    const transact = t.mock.method(api.store, 'transact');
+    const writesFor = async (name: string, fields: object): Promise<number> => {
+      transact.mock.resetCalls();
+      assert.equal((await logIn(name, fields, from('192.0.2.19'))).status, 401);
+      return transact.mock.calls.filter((call) => call.arguments[1].some(({ key }) => /\/(login-budgets|credentials)\//.test(key))).length;
+    };
+    const code = codeOf(seed, pass(0) + 90_000);
+    const wrong = { code, password: 'another long password' };
+    const all = [
+      await writesFor('olga', { code }),
+      await writesFor('olga', {}),
+      await writesFor('olga', wrong),
+      await writesFor('x', wrong),
+    ];
+    assert.deepEqual(all, [2, 2, 2, 2]);
+  });
+
   test('a user keeps its only passkey until it has a password, and the first password ends the other sessions', async () => {
     const [session, other] = [await addUser('pia', { role: 'viewer' }), { headers: halvesOf(await logIn('pia', {}, from('192.0.2.10'))) }];
     const stored = (await api.store.list(prefixOf('demo', 'credential', 'password'))).kvs.find(({ value }) => value.includes('"pia"'));

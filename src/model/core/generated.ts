@@ -4096,7 +4096,7 @@ export interface Liveness {
  */
 export interface LoginBudget {
   /**
-   * What it counts, and a part of a keyed hash of the name, the address or the device.
+   * What it counts, and a part of a keyed hash of the name, the address or the device. `decoy` counts nothing: each refusal takes the same number of writes.
    */
   budget: string;
   /**

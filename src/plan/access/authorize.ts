@@ -80,7 +80,10 @@ export function whyForbidden(person: Person, request: Request, facts: AccessFact
     case 'operation': {
       const { rule, stack } = request;
       if (!rule.forStacks) return lackOf(person, rule.role);
-      return stack === undefined && stacksWith(person, rule.role).length > 0 ? undefined : lackOf(person, rule.role, stack);
+      if (stack !== undefined) return lackOf(person, rule.role, stack);
+      if (stacksWith(person, rule.role).length > 0) return undefined;
+      const isOfStacks = !roleIn(person) && stacksWith(person, 'viewer').length > 0;
+      return isOfStacks ? `this needs the role ${rule.role}, and you have it for no stack` : lackOf(person, rule.role);
     }
     case 'read':
       return mayRead(person, request, facts) ? undefined : 'your roles do not show it';

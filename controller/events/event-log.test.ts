@@ -392,7 +392,11 @@ test('a node adds nothing to the crash loop that another node reports', async (t
   } as const;
   const counts = Object.entries({ 'node-1': 3, 'node-2': 1000 });
   await eventLog.add(counts.map(([node, count]) => ({ key: node, node, event: { ...crash, count, message: node } })));
-  assert.deepEqual((await list({ grouped: true })).map(({ count, message }) => [message, count]).sort(), counts);
+  const listed = (await list({ grouped: true })).toSorted((a, b) => a.message.localeCompare(b.message));
+  assert.deepEqual(
+    listed.map(({ count, message }) => [message, count]),
+    counts,
+  );
 });
 
 const refusalOf = (service: string, problem: string): ClusterProblem => ({

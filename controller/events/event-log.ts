@@ -118,7 +118,7 @@ export class EventLog {
   /** Adds events, and then saves how far their sources have been read. Rejects with SQLite's errors. */
   async add(events: readonly SourcedEvent[], positions: Record<string, number> = {}): Promise<void> {
     await this.#write(events, (db, one) => {
-      const last = lastOf<EventEntry>(db, one.key);
+      const last = lastOf(db, one.key) as (EventEntry & Row) | undefined;
       const write = planEvent(one, last, this.#options.clock.now());
       if (write) save(db, 0, write, last);
     });
@@ -134,7 +134,7 @@ export class EventLog {
       db.prepare('UPDATE entries SET last_ms = max(first_ms, ?) WHERE rowid = ?').run(nowMs, rowid),
     );
     await this.#write(changed, (db, one) => {
-      const last = lastOf<ProblemEntry>(db, one.key);
+      const last = lastOf(db, one.key) as (ProblemEntry & Row) | undefined;
       const recent = lastEndedOf(db, subjectKeyOf(one.problem));
       const write = planProblem(one, { last, endedMs: recent[0]?.last_ms ?? 0 }, nowMs);
       const displaced = write.replaces ? undefined : displacedOf(recent, nowMs);
@@ -191,9 +191,9 @@ function remove(db: DatabaseSync, { rowid }: Row): void {
   db.prepare('DELETE FROM entries WHERE rowid = ?').run(rowid);
 }
 
-function lastOf<E extends PastEntry<unknown>>(db: DatabaseSync, key: string): (E & Row) | undefined {
+function lastOf(db: DatabaseSync, key: string): (PastEntry<unknown> & Row) | undefined {
   const row = db.prepare('SELECT rowid, * FROM entries WHERE key = ? ORDER BY rowid DESC LIMIT 1').get(key);
-  return row && ({ ...row, value: JSON.parse(String(row['json'])) as unknown } as E & Row);
+  return row && ({ ...row, value: JSON.parse(String(row['json'])) as unknown } as PastEntry<unknown> & Row);
 }
 
 /** Returns the entries that have ended last, of those whose keys begin with a prefix; the latest first. */

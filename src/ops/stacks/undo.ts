@@ -262,8 +262,7 @@ const isChanged = ({ verdict }: Change): boolean => verdict !== 'unchanged';
 async function effectsOf(context: UndoContext, { restore, stored }: Undo, { backup, changes, policies, secrets }: Writes) {
   const about = (subject: string, lines: readonly string[]): string[] => lines.map((line) => `${subject}: ${line}`);
   const isOwn = (change: Change): boolean => isService(change) && change.manifest.ids[0] === stored.name;
-  const settingsOf = ({ promoted: _promoted, returned_to: _returnedTo, run: _run, ...rest }: Service) =>
-    withoutDefaults('service', rest as Service);
+  const settingsOf = ({ promoted: _promoted, returned_to: _returnedTo, run: _run, ...rest }: Service) => withoutDefaults('service', rest);
   const ofRecords = changes.filter(isChanged).flatMap((change) => {
     const [before, after] = [change.base as Service | undefined, change.record as Service];
     const { action, differences: all, id, internal_paths: implied = [], kind, notes = [], summary = [], title } = plannedOf(change);

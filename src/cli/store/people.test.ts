@@ -156,7 +156,8 @@ test('whoami and can-i say that root is an admin for users, but only with the CA
     (await ctl('operator', 'auth', 'can-i', 'invite-user')).code,
   ];
   t.mock.method(process as { getuid(): number }, 'getuid', () => 0);
-  const caDir = t.mock.property(installPaths, 'ca', join(dir, 'ca'));
+  const paths: { ca: string } = installPaths;
+  const caDir = t.mock.property(paths, 'ca', join(dir, 'ca'));
   assert.deepEqual(await answers(), [true, 0]);
   await saveAuthorities(join(dir, 'other-ca'), createAuthorities({ clusterId: 'other', now: Date.now() }));
   caDir.mock.mockImplementation(join(dir, 'other-ca'));

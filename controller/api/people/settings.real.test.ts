@@ -119,13 +119,26 @@ test('a service of a stack gets a database on a new server, and a restore gets t
   const bases = [{ id: '4bba301e', target: 'far', image: 'postgres:17', at, wal: [{ id: '14fc713d', until: '2026-12-01T09:00:00.000Z' }] }];
   await api.put(keyOf('demo', 'archive', 'main', '0'), { service: 'main', slot: '0', repository: 'demo/_/main/0-wal', bases });
   await (await page.context().newCDPSession(page)).send('Emulation.setTimezoneOverride', { timezoneId: 'Asia/Tokyo' });
+  await fillIn(page, 'Restore to a time', { Time: '2026-12-01T16:30:15', 'What to restore': 'Only the database app_shop_web' });
+  await dialog().getByText('This time is in no restore window').waitFor();
+  assert.doesNotMatch(await dialog().innerText(), /data as of/);
+  await page.keyboard.press('Escape');
   await act(page, 'Restore to a time', { Time: '2026-12-01T17:30:15', 'What to restore': 'Only the database app_shop_web' }, /has started/);
   assert.deepEqual((await getRecord(api, 'database-change', 'main'))?.restore, {
     at: '2026-12-01T08:30:15.000Z',
     database: 'app_shop_web',
   });
   await checkAccessible(page);
+  await page.getByRole('table', { name: 'moves' }).getByText('Restore of the database app_shop_web').waitFor();
   await act(page, 'Cancel the change');
+  const change = await getRecord(api, 'database-change', 'main');
+  await api.put(keyOf('demo', 'database-change', 'main'), { ...change, outcome: 'done' });
+  await page.getByText('List, read or delete them').click();
+  await page.getByText(`dropdb -U postgres before_${change?.request_id}_app_shop_web`).waitFor();
+  await fillIn(page, 'Add replicas', { Members: '5' });
+  await dialog().getByRole('button', { name: 'Add replicas' }).click();
+  await dialog().getByText('each member needs a node of its own, and the cluster has').waitFor();
+  await page.keyboard.press('Escape');
   const backup = { service: 'main', slot: '0', node_id: 'n1', sources: ['main-data'], repository: 'demo/_/main/0', created_at: at };
   await api.put(keyOf('demo', 'backup', 'main', '0'), { ...backup, snapshots: [{ id: '4bba301e', target: 'far', at }] });
   await page.setViewportSize({ width: 375, height: 700 });

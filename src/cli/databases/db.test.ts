@@ -45,3 +45,27 @@ test('db attach gives a service the URL of a new database, and db detach keeps t
   assert.equal(await ctl(context, 'db', 'detach', 'web', '--env', 'URL'), 0);
   assert.deepEqual(await databases(), [['app_shop', []]]);
 });
+
+test('db list names the database that a restore has kept, but only once that restore is done', async () => {
+  const context = await cluster();
+  await ctl(context, 'db', 'create', 'postgres:17', 'main');
+  const at = '2026-12-01T08:00:00.000Z';
+  const change = { service: 'main', request_id: 'c3bd56', since: at, restore: { at, database: 'app_t-web' } };
+  for (const outcome of [undefined, 'failed', 'done']) {
+    assert.doesNotMatch(context.printed.out, /before_/);
+    await putAs(context, keyOf('demo', 'database-change', 'main'), { ...change, outcome });
+    await ctl(context, 'db', 'list');
+  }
+  assert.match(context.printed.out, /db shell main -- -c 'DROP DATABASE "before_c3bd56_app_t-web"'/);
+});
+
+test('only a single PostgreSQL server is listed as able to get replicas', async () => {
+  const context = await cluster();
+  for (const at of [1, 2, 3]) await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
+  await ctl(context, 'db', 'create', 'redis:8', 'cache');
+  await ctl(context, 'db', 'create', 'postgres:17', 'main');
+  const able = async () => (await listDatabases(context)).flatMap((one) => (one.can_add_replicas ? one.server : []));
+  assert.deepEqual(await able(), ['main']);
+  await ctl(context, 'db', 'create', 'postgres:17', 'main', '--replicas', '3');
+  assert.deepEqual(await able(), []);
+});

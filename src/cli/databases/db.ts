@@ -59,6 +59,7 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         }
         for (const { change, problem: text = change, server } of servers)
           if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
+        for (const one of servers) context.terminal.out(keptTextOf(one));
       });
     });
   db.command('shell <server> [arguments...]')
@@ -189,6 +190,14 @@ async function showChange(
   if (code === exitCodes.interrupted)
     context.terminal.err(`To follow it: photoncloud-ctl why ${server}. To cancel it: photoncloud-ctl db cancel ${server}\n`);
   return { code, change };
+}
+
+function keptTextOf({ restore, server }: ListedServer): string {
+  if (restore?.kept_as === undefined) return '';
+  const { database, kept_as: kept } = restore;
+  return `${server}: its last restore kept the previous ${database} as ${kept}. It stays until you drop it; a drop is not recorded.
+  To read it: photoncloud-ctl db shell ${server} -d ${kept}
+  To drop it: photoncloud-ctl db shell ${server} -- -c 'DROP DATABASE "${kept}"'\n`;
 }
 
 function tableOf(servers: readonly ListedServer[], colour: boolean): string {

@@ -61,3 +61,9 @@ export function useRecords<K extends Kind>(kind: K, id?: string, reading?: Pick<
     RecordOf<K>[]
   >;
 }
+
+/** The database servers. Pages share this query, and so its list of watched kinds. */
+export function useServers(enabled = true) {
+  const watch = ['service', 'service-status', 'database-change', 'archive', 'backup-target', 'liveness'] as const;
+  return useOperation('listDatabases', {}, { watch, enabled });
+}

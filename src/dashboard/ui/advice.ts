@@ -65,6 +65,7 @@ const rows: readonly Row[] = [
   ['apply', 'apply a file', '/deploy?from=file'],
   ['(?:catalog|app search)', 'open the catalogues', '/deploy?from=catalog'],
   ['db (?:restore|rotate|upgrade|cancel|allow|disallow|attach) *', 'open the database server $1', '/databases/$1'],
+  ['db create \\S+ \\S+ --replicas', 'open a database server, and select Add replicas', '/databases'],
   ['db (?:list|create|upgrade)', 'open the databases', '/databases'],
   ['backup target', 'open the backup targets', '/settings/backups'],
   ['registry', 'open the registry logins', '/settings/registries'],

@@ -28,6 +28,7 @@ import {
 } from '#plan/databases/records.ts';
 import { archiveFindings, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
 import { changeFailure, describeChange, explainChange } from '#plan/databases/change.ts';
+import { type DatabaseRestore, databaseRestoreOf } from '#plan/databases/restore-steps.ts';
 import { newPassword } from './provide.ts';
 import { keyIdsOf, modRevisionOf, recordIn } from '#plan/core/entries.ts';
 import { memberCounts, whyNoReplicas, withReplicas } from '#plan/databases/replicas.ts';
@@ -194,12 +195,16 @@ export interface ListedServer {
   image: string;
   /** `degraded`: it has a primary, and not all of its members are ready; or it has two primaries. `unknown`: the agent of its last primary does not report. */
   state: 'ready' | 'degraded' | 'unknown' | 'not ready' | 'stopped' | 'upgrading';
+  /** It is a single PostgreSQL server to which `createDatabaseServer` can add replicas, if there are enough nodes. */
+  can_add_replicas?: true;
   /** Of a server with replicas, by slot. */
   members?: ListedMember[];
   /** Why its last upgrade, rotation or restore has failed. */
   problem?: string;
   /** Its upgrade, rotation or restore that is under way, or has succeeded within the last day. */
   change?: string;
+  /** Its last change, if that is a restore of one database. Earlier ones are not recorded. */
+  restore?: DatabaseRestore;
   /** The times that `startDatabaseRestore` can restore, the oldest first. */
   windows: RestoreWindow[];
   /** Why its archive is behind, has a gap, or has failed a verification. */
@@ -226,7 +231,8 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
   // Also with a full store: no node can report a failover then.
   const silent = silentNodes(withoutOverdue(ofNodes.flat(), context.clock.now()));
   const allInstances = await Promise.all(servers.map(({ service }) => readRecords(context, 'instance', [service.name])));
-  return servers.map(({ image, service }, at) => {
+  return servers.map((server, at) => {
+    const { image, service } = server;
     const [instances = [], ready] = [allInstances[at], statuses.get(service.name)?.ready ?? 0];
     const members = membersOf(service, instances, silent);
     const unknown = instances.filter(({ node_id: id, state }) => state === 'ready' && silent.has(id));
@@ -248,13 +254,17 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       ...(one.stack !== undefined && { stack: one.stack }),
       secret: urlSecretOf(one).name,
     }));
+    const restore = change && databaseRestoreOf(change);
+    const isSingle = !replicatedVolumeOf(service.run) && whyNoReplicas(server) === undefined;
     const own = archives.filter((one) => one.service === service.name && one.stack === service.stack);
     return {
       server: service.name,
       ...(service.stack !== undefined && { stack: service.stack }),
       image,
       state,
+      ...(isSingle && { can_add_replicas: true }),
       ...(members && { members }),
+      ...(restore && { restore }),
       ...(problem !== undefined && { problem }),
       ...(text !== undefined && { change: text }),
       windows: windowsOf(own, { backupTargets }),

@@ -30,6 +30,23 @@ const runsAtOnce = 20;
 /** Returns the name under which a restore keeps the database that it replaces. */
 export const keptNameOf = (requestId: string, database: string): string => `before_${requestId}_${database}`.slice(0, 63);
 
+/** A restore of one database. */
+export interface DatabaseRestore {
+  database: string;
+  /** The restored time. */
+  at: string;
+  state: 'restoring' | 'done' | 'failed';
+  /** Once it is done: the new name of the database that it replaced. A user may have dropped that since. */
+  kept_as?: string;
+}
+
+/** Returns the restore of one database, if a change is one. */
+export function databaseRestoreOf({ outcome, request_id: id, restore }: DatabaseChange): DatabaseRestore | undefined {
+  if (restore?.database === undefined) return undefined;
+  const { at, database } = restore;
+  return { database, at, state: outcome ?? 'restoring', ...(outcome === 'done' && { kept_as: keptNameOf(id, database) }) };
+}
+
 /** Returns the slots of a replicated server that could start with restored data on their present nodes. */
 export function restoringSlotsOf({ nodes, snapshot: { tables } }: PlanContext, name: string): string[] {
   return replicaCopiesOf(tables, tables.services.get(name)?.record ?? { name }).flatMap(({ record: { node_id: id, slot } }) =>

@@ -3,14 +3,14 @@
 import { type ComponentProps, useState } from 'react';
 import { Link } from 'wouter';
 import { useOwnStack } from '#dashboard/api/person.ts';
-import { useRecords } from '#dashboard/api/queries.ts';
+import { useRecords, useServers } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CopyField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { ctl, flags } from '#dashboard/ui/text.tsx';
-import { type Server, useServers } from './servers.tsx';
+import { type Server } from './servers.tsx';
 
 type Service = RecordOf<'service'>;
 

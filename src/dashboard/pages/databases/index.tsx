@@ -1,6 +1,7 @@
 // The database servers with their databases, and the form that creates a server.
 import { Link, useLocation, useParams } from 'wouter';
 import { useOwnStack } from '#dashboard/api/person.ts';
+import { useServers } from '#dashboard/api/queries.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { changeOf } from '#dashboard/ui/changes.tsx';
@@ -10,7 +11,7 @@ import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { ctl, flags, Time } from '#dashboard/ui/text.tsx';
 import { CreateDatabase } from './consumers.tsx';
 import { ServerPage } from './server.tsx';
-import { consumersOf, ServerStatus, useServers } from './servers.tsx';
+import { consumersOf, ServerStatus } from './servers.tsx';
 
 export function Databases() {
   const { name } = useParams();

@@ -1,17 +1,18 @@
 // The times to which a server can be restored, and the form that starts such a restore.
 import { useState } from 'react';
-import { useLocation } from 'wouter';
+import { Link, useLocation } from 'wouter';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change } from '#dashboard/ui/changes.tsx';
 import { CheckField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
-import { ctl, flags, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
+import { Command, ctl, flags, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
 import { localValue } from '#dashboard/ui/time-range.tsx';
 import { consumersOf, type Server } from './servers.tsx';
 
+// The start is rounded up, so that the second that it shows is in the window.
 const describe = ({ from, until }: Server['windows'][number]): string =>
-  `From ${new Date(from).toLocaleString()} to ${new Date(until).toLocaleString()}`;
+  `From ${new Date(Math.min(Math.ceil(Date.parse(from) / 1000) * 1000, Date.parse(until))).toLocaleString()} to ${new Date(until).toLocaleString()}`;
 
 export function RestoreWindows(server: Server) {
   const { archive_problems: problems, windows } = server;
@@ -35,6 +36,44 @@ export function RestoreWindows(server: Server) {
   );
 }
 
+/** The records have only the last change of a server, and do not show which databases it has now. */
+export function KeptDatabases({ members, restore, server, windows }: Server) {
+  const kept = restore?.kept_as;
+  if (kept === undefined && windows.length === 0) return null;
+  const name = kept ?? 'NAME';
+  const steps = (
+    <>
+      <p>
+        Open <Link href={`/services/${server}/terminal`}>a terminal of {members ? 'the primary' : server}</Link>. To list all databases:
+      </p>
+      <Command text="psql -U postgres -l" />
+      <p>To read a kept database:</p>
+      <Command text={`psql -U postgres -d ${name}`} />
+      <p>To delete it for good:</p>
+      <Command text={`dropdb -U postgres ${name}`} />
+    </>
+  );
+  return (
+    <Section title="Kept databases">
+      <div className="card padded column">
+        {kept !== undefined && (
+          <p>
+            The last restore kept the previous {restore?.database}, with its later writes, as <code>{kept}</code>.
+          </p>
+        )}
+        <p className="muted">
+          A restore of one database keeps the previous one as before_ID_NAME until you delete it. This page names it only until the next
+          restore, upgrade or rotation, and does not know whether it still exists.
+        </p>
+        <details>
+          <summary>List, read or delete them</summary>
+          <div className="column">{steps}</div>
+        </details>
+      </div>
+    </Section>
+  );
+}
+
 /** Values of the field "Restore" that no database has as its name. */
 const [whole, copy] = ['*', '+'];
 
@@ -49,6 +88,14 @@ function changeFor(one: Server, scope: string, as: string): Change {
   return { subject: scope === whole ? `service/${one.server}` : `database ${scope}`, action: 'update', notes };
 }
 
+const outsideWindows = (
+  <div role="status">
+    <Notice tone="warn" title="This time is in no restore window">
+      <p>Choose one of the times above.</p>
+    </Notice>
+  </div>
+);
+
 function Restore(one: Server) {
   const { databases, server, state, windows } = one;
   const [, navigate] = useLocation();
@@ -57,6 +104,8 @@ function Restore(one: Server) {
   const [started, setStarted] = useState<ResultOf<'startDatabaseRestore'>>();
   const { scope, time } = values;
   const at = Number.isNaN(Date.parse(time)) ? '' : new Date(time).toISOString();
+  const isOutside =
+    at !== '' && !windows.some(({ from, until }) => Date.parse(from) <= Date.parse(at) && Date.parse(at) <= Date.parse(until));
   // With its offset: the field is ambiguous in the hour that repeats when daylight saving time ends.
   const differences =
     at === '' ? [] : [{ path: 'data as of', after: new Date(at).toLocaleString(undefined, { timeZoneName: 'longOffset' }) }];
@@ -76,9 +125,9 @@ function Restore(one: Server) {
       title={`Restore ${server} to a point in time`}
       operation="startDatabaseRestore"
       input={{ server, at, as, database, isMachineOff }}
-      {...(scope !== '' && { changes: [{ ...changeFor(one, scope, values.as), differences }] })}
+      {...(scope !== '' && !isOutside && { changes: [{ ...changeFor(one, scope, values.as), differences }] })}
       command={ctl('db', 'restore', server, ...flags({ at, as, database, 'machine-is-off': isMachineOff }))}
-      isIncomplete={at === '' || scope === ''}
+      isIncomplete={at === '' || isOutside || scope === ''}
       onOpen={() => {
         reset();
         setOff(false);
@@ -107,6 +156,7 @@ function Restore(one: Server) {
         required
         {...bind('time')}
       />
+      {isOutside && outsideWindows}
       <SelectField label="What to restore" options={scopes} {...bind('scope')} />
       {scope === copy && <TextField label="Name of the new server" required {...nameRule} {...bind('as')} />}
       {mayBeLost && <CheckField label="Its node is lost, and I have made sure that the machine is off" checked={isOff} onChange={setOff} />}

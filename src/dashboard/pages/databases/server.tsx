@@ -1,18 +1,18 @@
 // One database server: its state, databases and backups, and the changes that the controller carries out.
 import { Link, useLocation } from 'wouter';
-import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { useOperation, useRecords, useServers } from '#dashboard/api/queries.ts';
 import { Problems, ServiceLinks, serviceOf } from '#dashboard/pages/subjects.tsx';
 import { Backups } from '#dashboard/pages/volumes/backups.tsx';
 import { Moves } from '#dashboard/pages/volumes/moves.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { changeOf } from '#dashboard/ui/changes.tsx';
-import { nameRule, TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, Output, Sentence } from '#dashboard/ui/text.tsx';
+import { ctl, flags, Output, Sentence } from '#dashboard/ui/text.tsx';
 import { ConnectionString, CreateDatabase } from './consumers.tsx';
-import { RestoreWindows } from './restore.tsx';
-import { consumersOf, type Server, ServerStatus, useServers } from './servers.tsx';
+import { KeptDatabases, RestoreWindows } from './restore.tsx';
+import { consumersOf, type Server, ServerStatus } from './servers.tsx';
 
 export function ServerPage({ name }: { name: string }) {
   const servers = useServers();
@@ -67,6 +67,7 @@ function Details(server: Server) {
         />
       </Section>
       <RestoreWindows {...server} />
+      <KeptDatabases {...server} />
       <Backups
         service={name}
         warning={`All databases of ${name} go back to this backup. This affects ${consumersOf(server).join(', ') || 'no service'}`}
@@ -130,6 +131,7 @@ function ServerActions(one: Server) {
           command={ctl('db', 'rotate', server)}
         />
       )}
+      {one.can_add_replicas && <AddReplicas {...one} />}
       <Action
         label="Upgrade"
         title={`Upgrade ${server}`}
@@ -157,6 +159,29 @@ function ServerActions(one: Server) {
         />
       )}
     </>
+  );
+}
+
+function AddReplicas({ image, server, stack }: Server) {
+  const { bind, reset, values } = useFields({ count: '3' });
+  const [name, replicas] = [stack === undefined ? server : server.slice(stack.length + 1), Number(values.count)];
+  const notes = [
+    'a node installs Patroni and etcd into the image, so it must reach the package mirrors. Then the server restarts once, with its data',
+    'afterwards, the number of members cannot be reduced',
+  ];
+  return (
+    <Action
+      label="Add replicas"
+      title={`Give ${server} replicas and failover`}
+      operation="createDatabaseServer"
+      input={{ image, name, stack, resources: {}, replicas }}
+      stack={stack}
+      changes={[{ ...changeOf(`service/${server}`, { replicas: 1 }, { replicas }), notes }]}
+      command={ctl('db', 'create', image, name, ...flags({ stack, replicas: values.count }))}
+      onOpen={reset}
+    >
+      <SelectField label="Members" hint="Each member needs a node of its own." options={['3', '5']} {...bind('count')} />
+    </Action>
   );
 }
 

@@ -121,7 +121,7 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
       )}
       <TextField
         label="Delay in minutes"
-        hint={`The alert comes ${count(Number(minutes), 'minute')} after a problem began, if it lasts or has returned, as with a second crash. It may come sooner with another problem's alert.`}
+        hint={`A problem that ends before the delay sends no alert, even a short crash loop. The alert comes if the problem still exists ${count(Number(minutes), 'minute')} after it began, or sooner with another problem's alert.`}
         type="number"
         min={0}
         required

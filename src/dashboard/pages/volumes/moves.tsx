@@ -1,39 +1,67 @@
 // Moves and restores of the last day, and the actions that start and cancel a move.
 import { useState } from 'react';
-import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { useOperation, useRecords, useServers } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { SelectField } from '#dashboard/ui/fields.tsx';
-import { Empty, Section } from '#dashboard/ui/layout.tsx';
-import { LoadedTable } from '#dashboard/ui/table.tsx';
+import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { Table } from '#dashboard/ui/table.tsx';
 import { ctl, Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 import { Meter } from '#dashboard/ui/usage.tsx';
 
 type Move = ResultOf<'listMoves'>[number];
 
-const tones: Partial<Record<Move['phase'], Tone>> = { done: 'good', failed: 'bad', cancelled: 'idle' };
+/** A move, or the restore of one database, which needs none. */
+interface Row {
+  key: string;
+  service: string;
+  phase: string;
+  message: string;
+  move?: Move;
+}
+
+const tones: Partial<Record<string, Tone>> = { done: 'good', failed: 'bad', cancelled: 'idle' };
+
+function rowsOf(moves: readonly Move[], servers: ResultOf<'listDatabases'> = []): Row[] {
+  // A server has `change` or `problem` for a day.
+  const restores = servers.flatMap(({ change, problem, restore, server }): Row[] => {
+    if (!restore || (problem ?? change) === undefined) return [];
+    const kept = restore.kept_as === undefined ? '' : `; the previous one was kept as ${restore.kept_as}`;
+    const message = problem ?? `restore of the database ${restore.database} to ${new Date(restore.at).toLocaleString()}${kept}`;
+    return [{ key: server, service: server, phase: restore.state, message }];
+  });
+  return [...restores, ...moves.map((move) => ({ ...move, key: `${move.service}/${move.move_id}`, move }))];
+}
 
 /** Without `service`: those of all services. */
 export function Moves({ service: only }: { service?: string }) {
   const moves = useOperation('listMoves', {}, { watch: ['move', 'volume-order'] });
+  const servers = useServers();
   return (
     <Section title="Moves and restores" note="of the last day">
-      <LoadedTable
-        label="moves"
-        query={moves}
-        isShown={({ service }) => (only ?? service) === service}
-        keyOf={({ move_id: id, service }) => `${service}/${id}`}
-        textOf={({ message, service }) => `${service} ${message}`}
-        empty={<Empty title="No data has moved" />}
-        columns={[
-          { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
-          { title: 'State', cell: ({ phase }) => <Status tone={tones[phase] ?? 'busy'}>{wordsOf(phase)}</Status> },
-          { title: 'Details', cell: (one) => <Details {...one} /> },
-          { title: 'Started', kind: 'detail', cell: ({ created_at: at }) => <Time at={at} /> },
-          { title: 'Actions', kind: 'actions', cell: (one) => !one.ended_at && !one.switched_at && <Cancel {...one} /> },
-        ]}
-      />
+      <Loaded query={moves}>
+        {(found) => (
+          <Table
+            label="moves"
+            rows={rowsOf(found, servers.data).filter(({ service }) => (only ?? service) === service)}
+            keyOf={({ key }) => key}
+            textOf={({ message, service }) => `${service} ${message}`}
+            empty={<Empty title="No data has moved" />}
+            columns={[
+              { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
+              { title: 'State', cell: ({ phase }) => <Status tone={tones[phase] ?? 'busy'}>{wordsOf(phase)}</Status> },
+              { title: 'Details', cell: ({ message, move }) => (move ? <Details {...move} /> : <Sentence text={message} />) },
+              { title: 'Started', kind: 'detail', cell: ({ move }) => move && <Time at={move.created_at} /> },
+              {
+                title: 'Actions',
+                kind: 'actions',
+                cell: ({ move }) => move && !move.ended_at && !move.switched_at && <Cancel {...move} />,
+              },
+            ]}
+          />
+        )}
+      </Loaded>
     </Section>
   );
 }

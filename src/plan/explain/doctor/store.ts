@@ -3,7 +3,7 @@ import { reasonOf } from '#model/explain/reasons.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import { suspensionOf } from '#plan/store/suspension.ts';
-import { backupProblems } from '#plan/install/recovery/cluster-backups.ts';
+import { backupProblems, isOnlyLocal } from '#plan/install/recovery/cluster-backups.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import type { StoreAccessFacts, StoreFacts } from './facts.ts';
@@ -21,7 +21,7 @@ export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, n
   const backups = all.flatMap(({ backup }) => backup ?? []);
   const { at, copied } = backups.find((one) => one.copied?.target) ?? backups.find((one) => one.copied) ?? {};
   const troubles = backupProblems(all, nowMs).map((problem) => troubleOf(problem));
-  if (backups.length > 0 && !copied && troubles.length === 0) troubles.push(troubleOf(reasonOf('backup_not_copied')));
+  if (isOnlyLocal(all) && troubles.length === 0) troubles.push(troubleOf(reasonOf('backup_not_copied')));
   const how = copied?.target === undefined ? 'copy_command has copied' : `the target ${copied.target} has received`;
   return checkFindings('backup', troubles, backups.length, `${how} the backup of the cluster from ${at}`);
 }

@@ -5,7 +5,8 @@ import { expiryTroubles } from '#plan/explain/doctor/authorities.ts';
 import { renewalTroubles } from '#plan/explain/doctor/certificates.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { spaceTroubles } from '#plan/explain/doctor/store.ts';
-import { backupProblems } from '#plan/install/recovery/cluster-backups.ts';
+import { backupProblems, isOnlyLocal } from '#plan/install/recovery/cluster-backups.ts';
+import { isRemote } from '#plan/backups/repository.ts';
 import { floatingProblemOf, floatingStateOf } from '#plan/ingress/floating-address.ts';
 import { silentNodes } from '#plan/nodes/silent.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
@@ -44,6 +45,18 @@ export function controllerProblems(facts: ProblemFacts): ClusterProblem[] {
     ...backupProblems(controllers, nowMs),
     ...(waiting > 0 ? [reasonOf('machine_waiting', { machines: waiting })] : []),
   ].map((reason) => clusterProblemOf('cluster', explainReason(reason)));
+}
+
+/**
+ * Finds a cluster whose only targets are directories: its backups seem complete, but their key would be lost with the controllers.
+ * Without a target, `unsavedProblems` reports the data. A remote target gets the backup within a minute, or that fails as `backup_failed`.
+ */
+export function uncopiedProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
+  const [controllers, targets] = [validRecordsOf(all, 'controller'), validRecordsOf(all, 'backup-target')];
+  if (targets.length === 0 || targets.some(isRemote) || !isOnlyLocal(controllers) || backupProblems(controllers, nowMs).length > 0)
+    return [];
+  // A notice sends no alert: the operator may copy the files in another way.
+  return [{ ...clusterProblemOf('cluster', explain('backup_not_copied')), severity: 'notice' }];
 }
 
 /** Returns the nodes with a store member but no controller. Empty if no member has a controller: then the store is the operator's own. */

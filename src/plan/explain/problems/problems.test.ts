@@ -161,3 +161,20 @@ test('if only max_per_node blocks a slot, the advice is to add a node', () => {
   rounds(cluster);
   assert.match(problemsOf(cluster)[0]?.advice ?? '', /^add a node: /);
 });
+
+test('a backup of the cluster that stays on its machine is a notice, if all targets are directories', () => {
+  const cluster = running();
+  const at = timestamp(cluster.nowMs);
+  const controller = { controller_id: 'c', api: [], ca_ids: [], master_key_ids: [], endpoints: [], node_addresses: [], version: '0.1.0' };
+  const found = (backup: object): string[] => {
+    cluster.put('controller', { ...controller, backup }, 'c');
+    return lines(cluster);
+  };
+  assert.deepEqual(found({ at }), []);
+  cluster.put('backup-target', { name: 'near', storage: { type: 'directory', location: '/srv/backups' }, created_at: at }, 'near');
+  assert.deepEqual(found({ at }), ['notice cluster backup_not_copied']);
+  assert.deepEqual(found({ at, copied: {} }), []);
+  assert.deepEqual(found({ at, failed: 'copy' }), ['warning cluster backup_failed']);
+  cluster.put('backup-target', { name: 'far', storage: { type: 's3', location: 'https://s3.example.com/b' }, created_at: at }, 'far');
+  assert.deepEqual(found({ at }), []);
+});

@@ -13,6 +13,7 @@ import {
   floatingProblems,
   hostProblems,
   storeProblems,
+  uncopiedProblems,
 } from './cluster.ts';
 import { bySeverity, type ClusterProblem, type ProblemFacts, clusterProblemOf, recordOfSubject } from './problem.ts';
 import {
@@ -49,6 +50,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   followingProblems,
   dataProblems,
   unsavedProblems,
+  uncopiedProblems,
   callProblems,
   hostProblems,
   localNameProblems,

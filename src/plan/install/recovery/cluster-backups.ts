@@ -90,6 +90,12 @@ export function surplusBackups(backups: readonly Backup[], keep: number): Backup
   return [...days.values()].flatMap((ofDay, at) => ofDay.slice(at < keep ? 1 : 0));
 }
 
+/** Checks whether controllers write backups, and none of these has left its machine. */
+export function isOnlyLocal(controllers: readonly Controller[]): boolean {
+  const backups = controllers.flatMap(({ backup }) => backup ?? []);
+  return backups.length > 0 && !backups.some(({ copied }) => copied);
+}
+
 /** Returns the problems with the backups of these controllers. */
 export function backupProblems(controllers: readonly Controller[], nowMs: number): Reason[] {
   const problems = controllers.flatMap(({ backup, controller_id: id, name: controller = id }): Reason[] => {

@@ -10,7 +10,7 @@ import { CopyField, nameRule, SelectField, TextField, useFields } from '#dashboa
 import { Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { ctl, flags } from '#dashboard/ui/text.tsx';
-import { type Server } from './servers.tsx';
+import type { Server } from './servers.tsx';
 
 type Service = RecordOf<'service'>;
 

@@ -154,6 +154,33 @@ test('notable events name the authors of deployments and of changes, and show a 
   assert.deepEqual(await notable('service/shop-web'), ['deployment shop-web: updated by anna@ops-1: image']);
 });
 
+test('the secret with the environment variables of a stack is not called a secret, and a rollback is called a rollback', async (t) => {
+  const { context, list, now, run, until } = await bed(t);
+  const origin = { type: 'variables', rolled_back: 'shop-web' };
+  const deployments = [{ number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] }];
+  await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
+  const variable = [{ path: '$.run.secrets[0].version' }, { path: '$.run.secrets[0].variables.THEME' }];
+  const acts = [
+    ['shop-web', variable],
+    ['shop-web', [{ path: '$.run.secrets[1].version' }]],
+    ['blog-web', variable],
+    ['blog-web', [{ path: '$.run.secrets', after: '[{"name":"web","variables":{"THEME":"1a"}}]' }, { path: '$.replicas' }]],
+  ] as const;
+  await commitAudited(
+    context,
+    { writes: [{ key: 'other', value: '1', expect: 0 }] },
+    acts.map(([name, changes]) => ({ action: 'record_updated', subject: `service/${name}`, changed: { changes: [...changes] } })),
+  );
+  const changes = async () => (await list()).flatMap(({ id, message, reason }) => (reason === 'changed_by' ? `${id}: ${message}` : []));
+  await run(() => until('the audit log to be copied', async () => (await changes()).length === acts.length));
+  assert.deepEqual((await changes()).sort(), [
+    'blog-web: updated by anna@ops-1: environment variables',
+    'blog-web: updated by anna@ops-1: environment variables, number of instances',
+    'shop-web: rolled back by anna@ops-1: environment variables',
+    'shop-web: updated by anna@ops-1: secrets',
+  ]);
+});
+
 test('a deployment is listed once, with its latest outcome, even if its command was killed', async (t) => {
   const { clock, context, list, now, run, until } = await bed(t);
   const deployment = { number: 1, created_at: now(), created_by: 'anna', origin: { type: 'files' } };

@@ -52,6 +52,8 @@ after(async () => {
 });
 
 const chart = (name: string | RegExp) => page.getByRole('img', { name });
+const dragAtStart = () =>
+  chart(/^CPU/).dragTo(chart(/^CPU/), { sourcePosition: { x: 100, y: 50 }, targetPosition: { x: 130, y: 50 }, force: true });
 
 test('a stack leads to the charts of its service and of a route, and the time range stays', async () => {
   await page.goto(`${api.url()}/stacks/shop/usage`);
@@ -80,12 +82,18 @@ test('a stack leads to the charts of its service and of a route, and the time ra
   assert.equal(await chart(/^Memory/).count(), 0);
 });
 
-test('a drag selects a time, and a time without measurements or a node that does not respond is not shown as zero', async () => {
+test('a chart of the last day starts at the first measurement', async () => {
   await page.goto(`${api.url()}/services/shop-web/usage`);
-  const position = (x: number) => ({ x, y: 50 });
-  await chart(/^CPU/).dragTo(chart(/^CPU/), { sourcePosition: position(100), targetPosition: position(130), force: true });
+  await dragAtStart();
+  await page.waitForURL(/until=/);
+  assert.ok(Date.parse(new URL(page.url()).searchParams.get('since') ?? '') > Date.now() - 11 * 60 * minuteMs);
+});
+
+test('a drag selects a time, and a time without measurements or a node that does not respond is not shown as zero', async () => {
+  await page.goto(`${api.url()}/services/shop-web/usage?since=24h&until=${timestamp(Date.now())}`);
+  await dragAtStart();
   await page.getByText('No measurements in this time').waitFor();
-  assert.match(page.url(), /since=.*&until=/);
+  assert.match(page.url(), /since=\d{4}-.*&until=/);
   await api.put(keyOf('demo', 'node', 'lost'), { node_id: 'lost', ip: '127.0.0.1', api_port: 1 });
   await page.reload();
   await page.getByText('The figures of lost are missing').waitFor();

@@ -97,8 +97,8 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
           <li key={at}>
             <div className="row">
               <Status tone={tones[kind]}>{wordsOf(kind)}</Status>
-              <code className="grow">{printable(key)}</code>
-              <small className="muted">{place}</small>
+              {key !== '' && <code className="grow">{printable(key)}</code>}
+              {place && <small className="muted">{place}</small>}
             </div>
             <Paragraph className="muted" text={text} isAdvice={place === undefined} />
           </li>

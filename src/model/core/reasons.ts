@@ -5,6 +5,7 @@ import { fact, row } from './reason-row.ts';
 const verbs = new Map([
   ['reset', 'login reset'],
   ['roles_changed', 'roles changed'],
+  ['rolled_back', 'rolled back'],
 ]);
 
 /** The names of a service's settings, by the start of their paths. */
@@ -19,7 +20,7 @@ const settingNames: readonly (readonly [RegExp, string])[] = [
   [/^replicas\b/, 'number of instances'],
   [/^stopped\b/, 'stopped or started'],
   [/^restart\b/, 'restarted'],
-  [/^returned_to\b/, 'rolled back'],
+  [/^returned_to\b/, 'previous revision'],
   [/^promoted\b/, 'canary promoted'],
   [/^routes\b/, 'domains'],
   [/^databases\b/, 'databases'],

@@ -4,6 +4,7 @@ import { isInternalJob } from '#plan/jobs/one-off.ts';
 import type { AuditRecord, Deployment, Event, Service, ServiceStatus, Stack } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain, type Explained, type ReasonCode } from '#model/explain/reasons.ts';
+import { namingNode } from '#plan/core/explained-reason.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { isWhole, isWriting, longestWriteMs } from '#plan/stacks/deployments.ts';
 
@@ -84,7 +85,8 @@ export function markEvent(event: Event, node: string | undefined, service: Servi
   // An internal job may be deleted before its last event arrives.
   const isInternal = service ? isInternalJob(service) : event.kind === 'job-run';
   const isDetail = mark !== undefined && (isInternal || event.reason === 'node_lost' || event.reason === 'node_rebooted');
-  return { ...event, ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
+  const message = event.kind === 'node' ? event.message : namingNode(event.message, node);
+  return { ...event, message, ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
 }
 
 function once(kind: ListedEvent['kind'], id: string, explained: Explained, at: string, mark: Mark): ListedEvent {
@@ -138,6 +140,15 @@ export function failedDeploymentEvent({ deployments = [], stack }: Stack, servic
   return own && isWhole(own) ? deploymentEvent(stack, own, 'deployment_failed') : undefined;
 }
 
+/** Returns the paths of the changed fields. Those of the secret with the environment variables of a stack's service become `run.env`. */
+function fieldsOf(changes: NonNullable<AuditRecord['changes']>): string[] {
+  const secretOf = (path: string): string | undefined => /^\$\.run\.secrets(\[\d+\])?/.exec(path)?.[0];
+  const ofVariables = changes.flatMap(({ path, before, after }) =>
+    path.includes('].variables') || (before ?? after)?.includes('"variables":') ? (secretOf(path) ?? []) : [],
+  );
+  return changes.map(({ path }) => (ofVariables.includes(secretOf(path) ?? '') ? 'run.env' : path.slice('$.'.length)));
+}
+
 /** Returns the event of an audited change of a user or a service; undefined for other acts. `service`, `stack`: as they are now. */
 export function eventOfAct(act: AuditRecord, service: Service | undefined, stack: Stack | undefined): ListedEvent | undefined {
   const { action, actor: user, at, changes = [], result, subject } = act;
@@ -148,14 +159,19 @@ export function eventOfAct(act: AuditRecord, service: Service | undefined, stack
   // The record of a deleted job no longer says whether it was internal.
   const isInternal = service ? isInternalJob(service) : changes.some(({ path }) => path === '$.kind');
   if (kind !== 'service' || isInternal) return undefined;
-  const fields = verb === 'updated' ? changes.map(({ path }) => path.slice('$.'.length)) : [];
+  const fields = verb === 'updated' ? fieldsOf(changes) : [];
   const isRollout = verb === 'created' || fields.some((field) => /^(run|restart)\b/.test(field));
-  const isOfDeployment = stack?.deployments?.some(({ created_at: start, created_by: author, services }) => {
+  const deployment = stack?.deployments?.find(({ created_at: start, created_by: author, services }) => {
     const afterMs = (parseTimestamp(at) ?? 0) - (parseTimestamp(start) ?? 0);
     return author === user && services?.includes(id) && afterMs >= 0 && afterMs < longestWriteMs;
   });
-  const event = once(kind, id, explain('changed_by', { verb, user, fields }), at, isRollout ? 'deployment' : 'change');
-  return isOfDeployment ? { ...event, is_detail: true } : event;
+  // Scaling, a restart or a new version of a secret may follow a rollback at once, and is no deployment.
+  const isRollback =
+    (deployment?.origin.type === 'rollback' || deployment?.origin.rolled_back !== undefined) &&
+    fields.some((field) => !/^(replicas|stopped|restart|run\.secrets)\b/.test(field));
+  const explained = explain('changed_by', { verb: isRollback ? 'rolled_back' : verb, user, fields });
+  const event = once(kind, id, explained, at, isRollout ? 'deployment' : 'change');
+  return deployment ? { ...event, is_detail: true } : event;
 }
 
 /** The size of what one writer has reported about one stack, or about one service without a stack. */

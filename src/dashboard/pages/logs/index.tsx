@@ -4,7 +4,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'react';
 import { useParams, useSearchParams } from 'wouter';
 import { useRecords } from '#dashboard/api/queries.ts';
 import { Failure, Notice, Page } from '#dashboard/ui/layout.tsx';
-import { count } from '#dashboard/ui/text.tsx';
+import { count, QuietButton } from '#dashboard/ui/text.tsx';
 import { TimeRangePicker, useTimeRange } from '#dashboard/ui/time-range.tsx';
 import { LogLine } from './line.tsx';
 import { download, mostLines, type Selection, useLines } from './lines.ts';
@@ -51,6 +51,7 @@ function Logs({ name, subject, parts }: LogsProps) {
   };
   const previous = parameters.has('previous');
   const selection = { subjects: [part ? `${kind}/${part}` : subject], previous, ...range, ...(grep && { grep }) };
+  const isCurrentOnly = parts && !previous && !grep && (range.since ?? range.until) === undefined && !(kind === 'instance' && part);
   return (
     <div className="column">
       <div className="row">
@@ -77,6 +78,12 @@ function Logs({ name, subject, parts }: LogsProps) {
           </label>
         )}
       </div>
+      {isCurrentOnly && (
+        <div className="row">
+          <span className="muted">Live shows only current instances, not those that a deployment or a rollback has replaced.</span>
+          <QuietButton onClick={() => set('previous', '1')}>Show previous instances</QuietButton>
+        </div>
+      )}
       <Lines selection={selection} prefix={`${name}-`} />
       <Download key={JSON.stringify(selection)} selection={selection} name={`${part || name}.log`} />
     </div>

@@ -1,4 +1,5 @@
 // The usage, restarts and requests of a service, a stack or a node in a time range, with marks for what happened then.
+import { useMemo } from 'react';
 import { Link, useSearchParams } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -20,6 +21,7 @@ interface UsageProps {
 const fallback = '24h';
 /** Of events. Each mark is an element in each chart. */
 const limit = 1000;
+const leastPoints = 12;
 const { cpu_millicores: cores, memory_bytes: bytes } = units;
 const number = (amount: number): string => amount.toLocaleString('en');
 const milliseconds = (ms: number): string => (ms < 1000 ? `${number(ms)} ms` : `${number(ms / 1000)} s`);
@@ -84,15 +86,22 @@ export default function UsageHistory({ kind, name }: UsageProps) {
         {events.data?.some(({ mark }) => mark === 'gap') && (
           <p className="muted">Marks may be missing: the events of this time have a gap.</p>
         )}
-        <Loaded query={history}>{(found) => <Charts history={found} marks={marks} onSelect={zoom} isNode={kind === 'node'} />}</Loaded>
+        <Loaded query={history}>
+          {(found) => <Charts history={found} marks={marks} onSelect={zoom} isNode={kind === 'node'} hasEnd={range.until !== undefined} />}
+        </Loaded>
       </Section>
       {kind !== 'node' && history.isSuccess && history.data.rows.length > 0 && <Totals kind={kind} history={history.data} kept={kept} />}
     </>
   );
 }
 
-function Charts({ isNode, ...props }: Omit<Parameters<typeof Chart>[0], 'kind'> & { isNode: boolean }) {
-  const { points, step_s: stepS, unanswered } = props.history;
+function Charts({ hasEnd, history, isNode, ...props }: Omit<Parameters<typeof Chart>[0], 'kind'> & { hasEnd: boolean; isNode: boolean }) {
+  const { points: all, step_s: stepS, unanswered } = history;
+  // A range up to now starts at its first measurement or mark, or a new app would be one dot at the edge.
+  const markedMs = Math.min(...props.marks.map(({ atMs }) => atMs));
+  const first = all.findIndex(({ at, ...figures }) => Object.values(figures).some(Boolean) || Date.parse(at) + stepS * 1000 > markedMs);
+  const start = hasEnd ? 0 : Math.max(0, Math.min(first, all.length - leastPoints));
+  const points = useMemo(() => all.slice(start), [all, start]);
   const known = charts.filter(({ lines }) => points.some((point) => lines.some((of) => point[of] !== undefined)));
   return (
     <>
@@ -120,7 +129,7 @@ function Charts({ isNode, ...props }: Omit<Parameters<typeof Chart>[0], 'kind'> 
           </p>
           <div className="columns">
             {known.map((kind) => (
-              <Chart key={kind.label} kind={kind} {...props} />
+              <Chart key={kind.label} kind={kind} history={{ ...history, points }} {...props} />
             ))}
           </div>
           {!isNode && (

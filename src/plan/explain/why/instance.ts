@@ -122,7 +122,7 @@ export function blockInstance(why: Why, record: ServiceInstance): void {
     const explained = reasonIn(record, 'unhealthy');
     const crash = lastCrash(why, record);
     const ended = crashes.has(explained.reason) ? crash : undefined;
-    const message = ended ? `${explained.message}; it ended ${timesText(ended.count)}` : explained.message;
+    const message = ended ? `${explained.message}; ${crashesText(record, ended)}` : explained.message;
     why.block(
       what,
       { ...explained, message },
@@ -186,13 +186,16 @@ function remedyFor(why: Why, { instance_id: id, service }: ServiceInstance, cras
 
 /** Adds the last crash of an app that runs again, as its own reason does not show it. Returns whether there is one. */
 function blockCrashed(why: Why, record: ServiceInstance): boolean {
-  const { instance_id: id, reason, reason_code: code, state } = record;
+  const { instance_id: id, reason, reason_code: code, restarts = 0, state } = record;
   const crash = lastCrash(why, record);
   const endedMs = crash && eventTimeMs(crash);
   if (!crash || endedMs === undefined || (reason !== undefined && code !== 'probe_failed')) return false;
   const stableMs = endedMs + crashBackoff.forgetAfterMs;
   if (stableMs <= why.snapshot.nowMs) return false;
-  const times = `it ended ${timesText(crash.count)}, last ${Math.round((why.snapshot.nowMs - endedMs) / 1000)} s ago, and is ${state} now`;
+  const times =
+    restarts > crash.count
+      ? `${crashesText(record, crash)}, and it is ${state} now`
+      : `it ended ${timesText(crash.count)}, last ${Math.round((why.snapshot.nowMs - endedMs) / 1000)} s ago, and is ${state} now`;
   why.block(
     id,
     { reason: crash.reason === 'crashed' ? 'exited' : crash.reason, message: `${crash.message}; ${times}`, since: crash.first_at },
@@ -201,6 +204,11 @@ function blockCrashed(why: Why, record: ServiceInstance): boolean {
   if (state === 'ready') why.follow(`${id} counts as stable, unless it ends again`, timestamp(stableMs));
   else if (code !== undefined) followAttempt(why, record, code, crash);
   return true;
+}
+
+/** Says how often an app has crashed. An agent writes a repeated event up to minutes later, but the number of restarts at once. */
+function crashesText({ restarts = 0 }: ServiceInstance, { count }: Event): string {
+  return restarts >= count ? `the agent has restarted it ${timesText(restarts)}` : `it ended ${timesText(count)}`;
 }
 
 function timesText(count: number): string {

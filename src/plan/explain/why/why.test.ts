@@ -648,6 +648,26 @@ test('a crash loop shows its count, start and next restart', () => {
   );
 });
 
+test('an event that lags behind the restarts does not give the number of crashes', () => {
+  for (const change of [{ state: 'unhealthy', ...because('exited', 'odd') }, { state: 'ready' }] as const) {
+    const cluster = serving(1);
+    const [instance] = cluster.instances('web');
+    assert.ok(instance);
+    cluster.put('instance', { ...instance, ...change, restarts: 2 });
+    const crashed = event(cluster, { id: instance.instance_id, service: 'web', reason: 'crashed', count: 1 });
+    const { message } = obstacle(ask(cluster, 'service', ['web'], { events: [crashed] }), 'exited');
+    assert.match(message, /; the agent has restarted it 2 times(, and it is ready now)?$/);
+  }
+});
+
+test('a message about "this node" names the node', () => {
+  const cluster = serving(1);
+  const [instance] = cluster.instances('web');
+  assert.ok(instance);
+  cluster.put('instance', { ...instance, state: 'starting', ...because('image_missing', 'it is not on this node') });
+  assert.equal(obstacle(ask(cluster, 'service', ['web']), 'image_missing').message, `it is not on node ${instance.node_id}`);
+});
+
 test('a crash loop is reported while the app runs, until it is stable', () => {
   for (const [state, reason] of [
     ['ready', undefined],

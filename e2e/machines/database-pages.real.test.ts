@@ -81,6 +81,24 @@ test('a restore to a time before a DROP TABLE brings the table back', async () =
   assert.equal(await query('SELECT text FROM orders'), 'first');
 });
 
+test('the commands of the page read and delete the database that the restore has kept', async () => {
+  const section = page.getByRole('region', { name: 'Kept databases' });
+  await section.getByText('List, read or delete them').click();
+  const commands = await section.locator('details code').allInnerTexts();
+  const kept = await section.getByText(/^before_\w+_app_shop_web$/).innerText();
+  const isListed = async () => (await db.ctl('db', 'shell', 'main', '--', '-l')).includes(kept);
+  assert.ok(await isListed());
+  await section.getByRole('link', { name: 'a terminal of main' }).click();
+  await page.getByLabel('Shell').selectOption({ label: "In the app's container" });
+  await page.getByRole('button', { name: 'Open a terminal' }).click();
+  const rows = page.locator('.xterm-rows');
+  await rows.getByText(/[#$]/).waitFor();
+  await page.keyboard.type(`${commands[0]} | grep -c before_ && ${commands[1]} -c 'SELECT 1' >/dev/null && ${commands[2]}; exit $?\n`);
+  await page.getByText('exited with code 0').waitFor();
+  assert.equal(await isListed(), false);
+  assert.equal(await query('SELECT text FROM orders'), 'first');
+});
+
 test('the command of Add a node joins a machine', async () => {
   await open('Nodes');
   await fillIn(page, 'Add a node', { 'Name of the node': 'second' });

@@ -44,7 +44,8 @@ export function KeptDatabases({ members, restore, server, windows }: Server) {
   const steps = (
     <>
       <p>
-        Open <Link href={`/services/${server}/terminal`}>a terminal of {members ? 'the primary' : server}</Link>. To list all databases:
+        Open <Link href={`/services/${server}/terminal`}>a terminal of {members ? 'the primary' : server}</Link>, with the shell “In the
+        app's container”. To list all databases:
       </p>
       <Command text="psql -U postgres -l" />
       <p>To read a kept database:</p>

@@ -65,7 +65,7 @@ export function Terminal({ service: { name, run } }: OfService) {
         </div>
       ) : (
         <Empty title="No terminal is open">
-          <p>It needs the role operator, and the audit records it.</p>
+          <p>It needs the role operator, and the audit log records it.</p>
           <Command text={isInside ? ctl('exec', id, 'sh') : ctl('debug', id)} />
         </Empty>
       )}

@@ -141,6 +141,7 @@ test('while a request is pending or has failed, no page says what it would not s
   for (const [address, { responses, texts }] of loaded) {
     // The tabs of a page share its first requests.
     const keyOf = (id: string): string => `${address.split(/[/?]/)[1]} ${id}`;
+    let isInspected = false;
     for (const id of responses.keys()) {
       if (/^(who-am-i|can-i) /.test(id) || tried.has(keyOf(id))) continue;
       tried.add(keyOf(id));
@@ -170,6 +171,8 @@ test('while a request is pending or has failed, no page says what it would not s
         await Promise.all(held.splice(0).map(fail));
         await page.locator('.banner').waitFor();
       }
+      if (!isInspected) await inspect(`failed ${address}`);
+      isInspected = true;
       await page.unrouteAll({ behavior: 'ignoreErrors' });
     }
   }

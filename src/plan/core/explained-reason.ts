@@ -12,15 +12,9 @@ export interface ExplainedReason {
   retry_at?: string;
 }
 
-/** Puts the name of a node into the message of its agent, which says "this node". */
-export function namingNode(message: string, node: string | undefined): string {
-  return node === undefined ? message : message.replace(/\bthis node\b/g, () => `node ${node}`);
-}
-
 /** Returns the reason of an instance or task with its text. Without a code, as in a record written by hand, `state` is the reason. */
-export function reasonIn(fields: ReasonFields & { node_id?: string }, state: string): ExplainedReason {
+export function reasonIn(fields: ReasonFields, state: string): ExplainedReason {
   const { reason_code: code, reason_details: details } = fields;
   const known = readReason(code, details);
-  const message = known ? sentenceOf(known) : (reasonTextOf(fields) ?? '');
-  return { reason: code ?? state, details, message: namingNode(message, fields.node_id) };
+  return { reason: code ?? state, details, message: known ? sentenceOf(known) : (reasonTextOf(fields) ?? '') };
 }

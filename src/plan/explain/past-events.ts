@@ -4,7 +4,6 @@ import { isInternalJob } from '#plan/jobs/one-off.ts';
 import type { AuditRecord, Deployment, Event, Service, ServiceStatus, Stack } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain, type Explained, type ReasonCode } from '#model/explain/reasons.ts';
-import { namingNode } from '#plan/core/explained-reason.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { isWhole, isWriting, longestWriteMs } from '#plan/stacks/deployments.ts';
 
@@ -85,8 +84,7 @@ export function markEvent(event: Event, node: string | undefined, service: Servi
   // An internal job may be deleted before its last event arrives.
   const isInternal = service ? isInternalJob(service) : event.kind === 'job-run';
   const isDetail = mark !== undefined && (isInternal || event.reason === 'node_lost' || event.reason === 'node_rebooted');
-  const message = event.kind === 'node' ? event.message : namingNode(event.message, node);
-  return { ...event, message, ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
+  return { ...event, ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
 }
 
 function once(kind: ListedEvent['kind'], id: string, explained: Explained, at: string, mark: Mark): ListedEvent {

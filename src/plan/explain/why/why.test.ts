@@ -660,14 +660,6 @@ test('an event that lags behind the restarts does not give the number of crashes
   }
 });
 
-test('a message about "this node" names the node', () => {
-  const cluster = serving(1);
-  const [instance] = cluster.instances('web');
-  assert.ok(instance);
-  cluster.put('instance', { ...instance, state: 'starting', ...because('image_missing', 'it is not on this node') });
-  assert.equal(obstacle(ask(cluster, 'service', ['web']), 'image_missing').message, `it is not on node ${instance.node_id}`);
-});
-
 test('a crash loop is reported while the app runs, until it is stable', () => {
   for (const [state, reason] of [
     ['ready', undefined],

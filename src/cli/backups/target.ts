@@ -6,6 +6,8 @@ import type { Context } from '#cli/core/context.ts';
 import { printTable, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
+const coverage =
+  'By default, the named volumes of services are backed up daily. Bind mounts, network file systems and volumes of jobs are not.\nTo find data without backups: photoncloud-ctl status';
 const staysOnNode =
   '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
 
@@ -35,11 +37,7 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
       const saved = added.tested
         ? 'tested and saved'
         : `saved, but not tested. To test it: photoncloud-ctl backup target test ${added.name}`;
-      printText(
-        context,
-        added,
-        () => `backup-target/${added.name} ${saved}\nThe data in volumes is backed up daily, unless it opts out.${note}\n`,
-      );
+      printText(context, added, () => `backup-target/${added.name} ${saved}\n${coverage}${note}\n`);
     });
   group
     .command('list')

@@ -90,7 +90,7 @@ test('for a paused service restart is refused, and undo reports that the pause e
   });
   assert.deepEqual(await recordOf(context), web('app:2', { update: { paused: true } }));
   await ctl(context, 'rollout', 'undo', 'web');
-  assert.match(context.printed.out, /returns to revision 1 .*; the paused rollout continues\n/);
+  assert.match(context.printed.out, /rolls back to revision 1 .*; the paused rollout continues\n/);
 });
 
 test('undo returns to the revision before the current rollout, or else to the newest that did not fail', async () => {
@@ -103,7 +103,7 @@ test('undo returns to the revision before the current rollout, or else to the ne
   await putStatus(context, { state: 'complete', revision: current, since: '2026-12-01T00:00:00Z' });
   assert.equal(await ctl(context, 'rollout', 'undo', 'web'), 0);
   assert.deepEqual(await recordOf(context), web('app:2', { drain_s: 9 }));
-  assert.match(context.printed.out, /returns to revision 2 \([0-9a-f]{16}\), app:2/);
+  assert.match(context.printed.out, /rolls back to revision 2 \([0-9a-f]{16}\), app:2/);
   await putAs(context, serviceKey, web('app:4'));
   const from_revision = revisionOf(web('app:1')) ?? '';
   await putStatus(context, { state: 'progressing', revision: current, from_revision, since: '2026-12-01T00:00:00Z' });
@@ -159,7 +159,7 @@ test('undo accepts a revision by number, id or unique prefix, and restores its r
   assert.doesNotMatch(context.printed.out, /failed/);
   await putRevision(context, 'app:5', 5, { failed: true });
   assert.equal(await ctl(context, 'rollout', 'undo', 'web', '--to-revision', '5'), 0);
-  assert.match(context.printed.out, /returns to revision 5 .*; its last rollout failed, and is tried again/);
+  assert.match(context.printed.out, /rolls back to revision 5 .*; its last rollout failed, and is tried again/);
   // Digits mean the number of a revision, even if an id begins with them.
   await putRevision(context, 'app:3', 3, { revision: '4'.repeat(16) });
   for (const requested of ['7', '4', '4444444', first.slice(0, 5)]) {

@@ -40,7 +40,7 @@ export function addRolloutCommands(program: Command): void {
       finish(context, await context.ops.promoteRollout({ service }), { done: 'promoted', already: 'is promoted already' }, wait),
     );
   command('undo', 'roll back to the previous revision; in a stack, also restore the variables and files that have changed it')
-    .option('--to-revision <revision>', 'return to this revision instead: a number or id from rollout history')
+    .option('--to-revision <revision>', 'roll back to this revision instead: a number or id from rollout history')
     .addOption(
       new Option('--scope <scope>', 'stack: also roll back other services and settings; service: leave the stack as it is').choices([
         'service',
@@ -92,7 +92,7 @@ function describeUndone({ changed, differences, grant, id, notes, resumed, secre
   if (!changed) return [`is at ${about} already`, ...remarks].join('\n');
   const failed = target.failed ? '; its last rollout failed, and is tried again' : '';
   return [
-    `returns to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}`,
+    `rolls back to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}`,
     ...differenceLines(differences).map((line) => `    ${visible(line)}`),
     // The differences name the environment variables of a stack's service.
     ...secrets

@@ -45,7 +45,7 @@ test('show names the services, the data and the creator', async () => {
   await ctl(context, 'volume', 'show', 'db-data');
   assert.match(
     context.printed.out,
-    /^Node: +n1\nSize: +3 GiB, measured 2m ago\nServices: +backup, db; no instance.*\nData of: +db\/0\nUnsaved: +the cluster has no backup target\nCreated by: +PhotonCloud\n$/,
+    /^Node: +n1\nSize: +3 GiB, measured 2m ago\nServices: +backup, db; no instance.*\nData of: +db\/0\nNo backups: +the cluster has no backup target\nCreated by: +PhotonCloud\n$/,
   );
   await assert.rejects(ctl(context, 'volume', 'show', 'nothing'), { code: 'api_unreachable' });
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'node', 'n3') }]);

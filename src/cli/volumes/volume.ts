@@ -97,7 +97,7 @@ function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: Volu
     Services: `${row.services.join(', ') || 'none'}${isUsed ? '' : '; no instance uses it now'}`,
     'Data of': dataOf.join(', ') || 'no service',
     Backup: hasBackup ? `from ${row.backup_at}, ${age} old: ${content}` : undefined,
-    Unsaved: row.no_backups,
+    'No backups': row.no_backups,
     Checked: hasBackup ? checked || 'none' : undefined,
     'Created by': creator,
   };

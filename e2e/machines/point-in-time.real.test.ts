@@ -80,6 +80,10 @@ test('one database is restored, and the other one keeps its later writes', async
     [await asApp('shop', count), await asApp('blog', count), await shell('main', kept, 'TABLE later')],
     ['167', '168', 'kept'],
   );
+  const [, drop = ''] = /To drop it: photoncloud-ctl (.+)/.exec(await ctl('db list')) ?? assert.fail('db list names no kept database');
+  await ctl(drop);
+  assert.equal(await shell('main', 'postgres', `SELECT count(*) FROM pg_database WHERE datname = '${kept}'`), '0');
+  assert.equal(await asApp('shop', count), '167');
   await asApp('shop', 'DROP TABLE rows');
 });
 

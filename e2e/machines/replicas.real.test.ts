@@ -1,7 +1,9 @@
 // A single server gets replicas on three of four machines, and the commands of a single server work on it. A client writes meanwhile.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
+import type { Page } from 'playwright-core';
 import { startBrowser } from '#e2e/harness/browser.ts';
+import { act } from '#e2e/harness/forms.ts';
 import { entering } from '#e2e/harness/net.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { addAptPostgres, aptPostgresImage, type AptRepository, serveApt } from './apt.ts';
@@ -25,6 +27,20 @@ async function assertWorks(): Promise<void> {
   await on.assertNoWriteIsLost(writer);
 }
 
+/** Opens a page of the dashboard, and closes the browser after `use`. Fails if the page has logged an error. */
+async function inDashboard(path: string, use: (page: Page) => Promise<unknown>): Promise<void> {
+  const browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
+  try {
+    const { url } = JSON.parse(await on.ctl('dashboard', '-o', 'json')) as { url: string };
+    const page = await browser.open(url);
+    await page.goto(new URL(path, url).href);
+    await use(page);
+    assert.deepEqual(browser.faults, []);
+  } finally {
+    await browser.close();
+  }
+}
+
 before(async () => {
   cluster = await installCluster({ name: 'replicas', machines: [{ roles: 'ingress' }, {}, {}, {}] });
   [on, apt] = [operatorOn(cluster.first), await serveApt(cluster.net.gateway)];
@@ -44,7 +60,7 @@ after(async () => {
 
 test('a server serves while its image cannot be built, and then gets replicas with all its data', async () => {
   apt.isUp = false;
-  await on.ctl('db', 'create', aptPostgresImage, 'main', '--replicas=3', '--wait=0').catch(() => undefined);
+  await inDashboard('/databases/main', (page) => act(page, 'Add replicas', { Members: '3' }));
   await waitFor('the build to fail', async () => (await cluster.admin.ctl(['why', 'main'])).stdout.includes('build_failed'));
   await writer.writesAgain();
   assert.equal((await on.server()).state, 'ready');
@@ -56,17 +72,12 @@ test('a server serves while its image cannot be built, and then gets replicas wi
   assert.match(await on.ctl('why', 'main'), /primary[^]*lag up to|lag up to[^]*primary/);
 });
 
-test('the dashboard shows the primary and the lag of each standby', async (t) => {
-  const browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
-  t.after(() => browser.close());
-  const { url } = JSON.parse(await on.ctl('dashboard', '-o', 'json')) as { url: string };
-  const page = await browser.open(url);
-  await page.goto(new URL('/services/main', url).href);
-  const rowsWith = (role: RegExp) => page.getByRole('row').filter({ hasText: role });
-  assert.match(await rowsWith(/primary/).innerText(), new RegExp(await on.redundant()));
-  await waitFor('two standbys', async () => (await rowsWith(/standby, lag up to \d+ MiB/).count()) === 2);
-  assert.deepEqual(browser.faults, []);
-});
+test('the dashboard shows the primary and the lag of each standby', () =>
+  inDashboard('/services/main', async (page) => {
+    const rowsWith = (role: RegExp) => page.getByRole('row').filter({ hasText: role });
+    assert.match(await rowsWith(/primary/).innerText(), new RegExp(await on.redundant()));
+    await waitFor('two standbys', async () => (await rowsWith(/standby, lag up to \d+ MiB/).count()) === 2);
+  }));
 
 test('an app reads from the standbys, and reaches neither Patroni nor its etcd', async () => {
   const inApp = (script: string) => cluster.admin.ctl(['exec', 'shop', '--', 'bash', '-c', script]);

@@ -26,6 +26,8 @@ const { api, logIn } = await startDashboard();
 let page: Page;
 const git = new MemoryGit();
 const nameServer = createSocket('udp4');
+const publicIp = '203.0.113.7';
+const addresses: Record<string, string> = { 'shop.example.org': '10.0.0.1', 'www.example.org': publicIp };
 
 before(async () => {
   await api.put(keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', api_port: 9102, roles: [builderRole, 'ingress'] });
@@ -35,8 +37,10 @@ before(async () => {
     mock.method(ClusterAgents.prototype, name, agents[name].bind(agents));
   nameServer.on('message', (message, { address, port }) => {
     const { id, questions = [] } = packet.decode(message);
-    const known = questions.filter(({ name, type }) => name === 'shop.example.org' && type === 'A');
-    const answers = known.map(({ name }) => ({ type: 'A', name, data: '10.0.0.1' }) as const);
+    const answers = questions.flatMap(({ name, type }) => {
+      const data = addresses[name];
+      return type === 'A' && data ? [{ type, name, data }] : [];
+    });
     nameServer.send(packet.encode({ type: 'response', id, flags: packet.RECURSION_AVAILABLE, questions, answers }), port, address);
   });
   await once(nameServer.bind(0, '127.0.0.1'), 'listening');
@@ -85,6 +89,16 @@ test('a service gets a domain after the check of its DNS, and its URL is on the 
   await visit('/');
   await page.getByRole('link', { name: 'https://shop.example.org', exact: true }).waitFor();
   await checkAccessible(page);
+});
+
+test('a host name with the public address of an ingress node passes the check of its DNS', async (t) => {
+  const key = keyOf('demo', 'node', 'edge');
+  await api.put(key, { node_id: 'edge', ip: publicIp, roles: ['ingress'] });
+  t.after(() => api.store.transact([], [{ type: 'delete', key }]));
+  await visit('/services/shop-web');
+  await button('Add a domain').click();
+  await field('Host name').fill('www.example.org');
+  await dialog().getByText('DNS points here', { exact: true }).waitFor();
 });
 
 test('a changed variable is undone by a rollback', async () => {

@@ -216,9 +216,14 @@ test('an operator creates and revokes a token', async () => {
   await page.getByText('No tokens yet').waitFor();
 });
 
-test('on a phone, a volume without a service can be deleted', async () => {
+test('the pages fit a phone, and a volume without a service can be deleted', async () => {
   await page.setViewportSize({ width: 375, height: 740 });
-  await visit('/volumes');
+  for (const path of '/deploy /nodes /nodes/node-1 /jobs /jobs/report /secrets /users /account /audit /volumes'.split(' ')) {
+    await visit(path);
+    await page.locator('main .card').first().waitFor();
+    await page.locator('.loading').first().waitFor({ state: 'detached' });
+    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, path);
+  }
   await page.getByRole('table', { name: 'volumes' }).waitFor();
   assert.equal(await button('Delete').count(), 0);
   assert.equal((await cluster.ctl(['stack', 'delete', 'shop', '--force'])).code, 0);

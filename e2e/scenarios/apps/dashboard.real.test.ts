@@ -233,9 +233,14 @@ test('a deployer of one stack is offered only its actions, and a viewer none', a
   }
 });
 
-test('on a phone the keyboard scales a service', async () => {
+test('on a phone no page is wider than the screen, and the keyboard scales a service', async () => {
   await page.setViewportSize({ width: 375, height: 740 });
-  await visit('/services/shop-cache');
+  for (const path of ['/', '/stacks/shop', '/services/shop-cache']) {
+    await visit(path);
+    await page.getByRole('table').first().waitFor();
+    await page.locator('.loading').first().waitFor({ state: 'detached' });
+    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, path);
+  }
   await page.getByRole('button', { name: 'Scale' }).press('Enter');
   await page.getByRole('dialog').waitFor();
   await page.keyboard.press('ArrowDown');

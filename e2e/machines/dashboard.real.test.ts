@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { type Browser, checkAccessible, startBrowser, updateScreenshot } from '#e2e/harness/browser.ts';
+import { type Browser, checkAccessible, checkFitsPhone, startBrowser, updateScreenshot } from '#e2e/harness/browser.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from './cluster.ts';
@@ -95,6 +95,5 @@ test('a backup shows that it is readable, and a restore returns the data of the 
   assert.equal((await node.must(`cat ${file}`)).trim(), 'first');
   await checkAccessible(page);
   await updateScreenshot(page, 'volumes');
-  await page.setViewportSize({ width: 375, height: 740 });
-  assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375);
+  await checkFitsPhone(page);
 });

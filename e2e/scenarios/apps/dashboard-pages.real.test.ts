@@ -6,7 +6,7 @@ import { createServer, request } from 'node:https';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
 import { operationPath } from '#api/people-protocol.ts';
-import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
+import { type Browser, checkAccessible, checkFitsPhone, startBrowser } from '#e2e/harness/browser.ts';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
@@ -217,12 +217,9 @@ test('an operator creates and revokes a token', async () => {
 });
 
 test('the pages fit a phone, and a volume without a service can be deleted', async () => {
-  await page.setViewportSize({ width: 375, height: 740 });
   for (const path of '/deploy /nodes /nodes/node-1 /jobs /jobs/report /secrets /users /account /audit /volumes'.split(' ')) {
     await visit(path);
-    await page.locator('main .card').first().waitFor();
-    await page.locator('.loading').first().waitFor({ state: 'detached' });
-    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, path);
+    await checkFitsPhone(page);
   }
   await page.getByRole('table', { name: 'volumes' }).waitFor();
   assert.equal(await button('Delete').count(), 0);

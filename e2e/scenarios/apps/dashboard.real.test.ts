@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
-import { type Browser, checkAccessible, startBrowser, updateScreenshot } from '#e2e/harness/browser.ts';
+import { type Browser, checkAccessible, checkFitsPhone, startBrowser, updateScreenshot } from '#e2e/harness/browser.ts';
 import { type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
@@ -233,13 +233,11 @@ test('a deployer of one stack is offered only its actions, and a viewer none', a
   }
 });
 
-test('on a phone no page is wider than the screen, and the keyboard scales a service', async () => {
-  await page.setViewportSize({ width: 375, height: 740 });
+test('the overview, a stack and a service fit a phone, and the keyboard scales a service', async () => {
   for (const path of ['/', '/stacks/shop', '/services/shop-cache']) {
     await visit(path);
     await page.getByRole('table').first().waitFor();
-    await page.locator('.loading').first().waitFor({ state: 'detached' });
-    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, path);
+    await checkFitsPhone(page);
   }
   await page.getByRole('button', { name: 'Scale' }).press('Enter');
   await page.getByRole('dialog').waitFor();

@@ -6,8 +6,12 @@ import type { Context } from '#cli/core/context.ts';
 import { printTable, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
-const coverage =
-  'By default, the named volumes of services are backed up daily. Bind mounts, network file systems and volumes of jobs are not.\nTo find data without backups: photoncloud-ctl status';
+const coverage = [
+  'Named volumes of services are backed up daily, unless the cluster or the service has other backup settings.',
+  'By default, bind mounts, network file systems and volumes of jobs are not.',
+  'To see the last backup of each volume: photoncloud-ctl volume list',
+  'To see why a volume has none: photoncloud-ctl volume show NAME',
+].join('\n');
 const staysOnNode =
   '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
 

@@ -51,7 +51,7 @@ export function conditionEvents(
       const known = type === reason ? details : { problem: message };
       return { ...subject, reason: type, ...(known && { details: known }), message };
     }),
-    ...ended.map(([type]) => ({ ...subject, reason: `${type}_over`.slice(0, 63), message: `resolved: ${type}` })),
+    ...ended.map(([type, { message }]) => ({ ...subject, reason: `${type}_over`.slice(0, 63), message: `resolved: ${message}` })),
   ];
 }
 

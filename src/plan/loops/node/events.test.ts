@@ -229,4 +229,5 @@ test('the agent reports when its own conditions begin and end, but not those of 
   assert.deepEqual(reasons(node(), node('engine_unreachable', 'node_lost')), ['engine_unreachable']);
   assert.deepEqual(reasons(node('engine_unreachable', 'draining'), node('disk_full')), ['disk_full', 'engine_unreachable_over']);
   assert.deepEqual(reasons(node('disk_full'), node('disk_full')), []);
+  assert.equal(eventsOfNode('n', node('disk_full'), node())[0]?.message, 'resolved: disk_full is so');
 });

@@ -175,7 +175,7 @@ export const faults = {
 
 const plannedFaults: (keyof typeof faults)[] = ['is drained', 'is rebooted'];
 
-/** Installs three machines, and runs the commands of docs/high-availability.md. */
+/** Installs three machines, and runs the commands of docs/guides/high-availability.md. */
 export async function openShop(name: string): Promise<Shop> {
   const cluster = await installCluster({ name, machines: [{ roles: 'ingress' }, {}, {}], hasDefaultTimings: true });
   const { first, machines, net } = cluster;

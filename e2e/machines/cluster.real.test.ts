@@ -1,4 +1,4 @@
-// A cluster that was installed as docs/install.md says works. Also the example for tests on such a cluster.
+// A cluster that was installed as docs/getting-started/install.md says works. Also the example for tests on such a cluster.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';

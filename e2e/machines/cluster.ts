@@ -1,4 +1,4 @@
-// A cluster on booted machines, installed as docs/install.md says: from the package, with `photoncloud-ctl install` and `join`.
+// A cluster on booted machines, installed as docs/getting-started/install.md says: from the package, with `photoncloud-ctl install` and `join`.
 // The first machine runs the embedded store and the controller, and is a node too, so most tests need only one. Its environment is prod.
 //
 //   before(async () => (cluster = await installCluster({ name: 'example', machines: [{ roles: 'ingress' }] })));
@@ -80,7 +80,7 @@ export interface InstalledCluster extends Stored, Site {
   /** Root on the first machine, with the certificate of `init`. */
   readonly admin: Operator;
   /**
-   * Creates an account without privileges, which is named after the role. An operator gets a certificate as docs/store.md says; others log in
+   * Creates an account without privileges, which is named after the role. An operator gets a certificate as docs/guides/store.md says; others log in
    * to the API with a token.
    */
   addPerson(role: 'viewer' | 'deployer' | 'operator'): Promise<Person>;

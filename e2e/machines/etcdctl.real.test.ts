@@ -1,4 +1,4 @@
-// The steps of docs/etcdctl.md on two installed machines: after the installation, only etcdctl reads and writes records.
+// The steps of docs/guides/etcdctl.md on two installed machines: after the installation, only etcdctl reads and writes records.
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';

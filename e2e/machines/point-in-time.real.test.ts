@@ -1,4 +1,4 @@
-// docs/point-in-time.md on booted machines, with S3: restores to the second before a DROP TABLE, even after the loss of all machines.
+// docs/guides/point-in-time.md on booted machines, with S3: restores to the second before a DROP TABLE, even after the loss of all machines.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';

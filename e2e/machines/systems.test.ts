@@ -9,7 +9,7 @@ import { systemNames, systems } from './systems.ts';
 const all = Object.values(systems);
 
 test('"What was tested" has a row for each system, and no other', () => {
-  const guide = readFileSync(join(import.meta.dirname, '../../docs/install.md'), 'utf8');
+  const guide = readFileSync(join(import.meta.dirname, '../../docs/getting-started/install.md'), 'utf8');
   const [, table = ''] = /\| system \| Docker \| Podman \| Caddy \| etcd \|\n[-|]+\n(.*?)\n\n/s.exec(guide) ?? [];
   const rows = all.map(({ title, versions: { Caddy, Docker, etcd, Podman } }) => `| ${[title, Docker, Podman, Caddy, etcd].join(' | ')} |`);
   assert.deepEqual(table.split('\n'), rows);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 export interface System {
-  /** As "What was tested" in docs/install.md names it. */
+  /** As "What was tested" in docs/getting-started/install.md names it. */
   title: string;
   /** Of its packages, without the patch level. */
   versions: Record<'Docker' | 'Podman' | 'Caddy' | 'etcd', string>;

@@ -1,4 +1,4 @@
-// docs/sites.md on booted machines: node-1 and node-2 at one site, node-3 behind the NAT of another, and a person's device.
+// docs/guides/sites.md on booted machines: node-1 and node-2 at one site, node-3 behind the NAT of another, and a person's device.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimings } from '#e2e/harness/cluster.ts';

@@ -1,4 +1,4 @@
-// Generates docs/records.md from the schemas in this directory, and docs/metrics.md from the programs; with --check it only compares.
+// Generates docs/reference/records.md from the schemas in this directory, and docs/reference/metrics.md from the programs; with --check it only compares.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { abilitiesOf, driverFields, driverNames } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
@@ -111,8 +111,8 @@ run: { driver: docker, image: "example/hello:1" }
 
 const kindsInOrder = (Object.keys(kinds) as Kind[]).sort((a, b) => Number(kinds[b].operator) - Number(kinds[a].operator));
 const pages = {
-  'records.md': `${[head.trimEnd(), ...kindsInOrder.map(section)].join('\n\n')}\n`,
-  'metrics.md': metricsPage,
+  'reference/records.md': `${[head.trimEnd(), ...kindsInOrder.map(section)].join('\n\n')}\n`,
+  'reference/metrics.md': metricsPage,
 };
 
 /** A missing file is as outdated as a different one. */
@@ -136,7 +136,8 @@ for (const [name, page] of Object.entries(pages)) {
 
 function needsOf(driver: DriverName): string {
   const { fields, hasImage, isModule } = abilitiesOf({ driver });
-  if (isModule) return `${driver} runs only [jobs without a network](jobs.md#run-a-webassembly-module), and needs a command and a digest`;
+  if (isModule)
+    return `${driver} runs only [jobs without a network](../guides/jobs.md#run-a-webassembly-module), and needs a command and a digest`;
   const refused = driverFields.filter((field) => !fields.includes(field)).map((field) => `\`${field}\``);
   return `${driver} needs ${hasImage ? 'an image' : 'a command'}${refused.length > 0 ? ` and allows none of ${refused.join(', ')}` : ''}`;
 }

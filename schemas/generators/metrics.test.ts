@@ -14,7 +14,7 @@ test('each metric says what it counts, with its unit', () => {
   }
 });
 
-test('docs/metrics.md covers each file that defines metrics', () => {
+test('docs/reference/metrics.md covers each file that defines metrics', () => {
   const files = globSync(['src/**/*.ts', 'agent/**/*.ts', 'controller/**/*.ts', 'mesh-agent/**/*.ts'], { cwd: root });
   const defining = files.filter((file) =>
     /\b(new (Gauge|Counter|Histogram|Summary)|metricsIn)\b/.test(readFileSync(join(root, file), 'utf8')),

@@ -1,4 +1,4 @@
-// The metrics of all programs, as they register them, and the page docs/metrics.md.
+// The metrics of all programs, as they register them, and the page docs/reference/metrics.md.
 import type { Registry } from 'prom-client';
 import { createAgentMetrics } from '#agent/core/metrics.ts';
 import { createUsageMetrics } from '#agent/explain/usage/metrics.ts';
@@ -85,7 +85,7 @@ scrape_configs:
 
 The rules expect one cluster for each Prometheus. The rule for certificates needs the metrics of the sidecars: give \`mesh.health_listen\` a fixed port, and add it to the targets. The rule for a full store works with etcd too.
 
-The metrics \`photoncloud_instance_…\` have the usage of each instance. \`photoncloud-ctl top\` [shows it](usage.md) without Prometheus.`;
+The metrics \`photoncloud_instance_…\` have the usage of each instance. \`photoncloud-ctl top\` [shows it](../guides/usage.md) without Prometheus.`;
 
 export const metricsPage = `${[
   head,

@@ -16,8 +16,8 @@ function settingsOf({ properties = {} }: Setting): [name: string, fallback: unkn
   );
 }
 
-test('docs/settings.md lists every agent and controller setting with its default', () => {
-  const rows = readFileSync(`${import.meta.dirname}/../../docs/settings.md`, 'utf8').split('\n');
+test('docs/reference/settings.md lists every agent and controller setting with its default', () => {
+  const rows = readFileSync(`${import.meta.dirname}/../../docs/reference/settings.md`, 'utf8').split('\n');
   for (const [name, fallback] of [...settingsOf(agent), ...settingsOf(controller)]) {
     const row = rows.find((line) => line.startsWith('|') && line.split('|')[1]?.includes(`\`${name}\``));
     assert.ok(row, name);

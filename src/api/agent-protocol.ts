@@ -1,4 +1,4 @@
-// The protocol of an agent's API, for people's tools. Both sides import this; docs/logs.md and docs/usage.md describe it.
+// The protocol of an agent's API, for people's tools. Both sides import this; docs/guides/logs.md and docs/guides/usage.md describe it.
 //   GET /v1/logs/{service}/{instance_id}?after&since&until&tail&grep&follow&stack&archived → 200, a LogItem as JSON on each line
 //   GET /v1/logs?name=A,B → 200, a GoneInstance as JSON on each line: those with one of these names (`goneNamesOf`)
 // tunnel-protocol.ts defines GET /v1/tunnel, image-protocol.ts GET /v1/images, git-protocol.ts GET /v1/git, and build-protocol.ts

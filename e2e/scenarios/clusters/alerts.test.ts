@@ -1,4 +1,4 @@
-// docs/alerts.md with two controllers, of which the leader dies while it sends.
+// docs/guides/alerts.md with two controllers, of which the leader dies while it sends.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';

@@ -1,4 +1,4 @@
-// Runs the commands of docs/install.md for an installation by hand, and checks that the cluster is secure without a further step.
+// Runs the commands of docs/getting-started/install.md for an installation by hand, and checks that the cluster is secure without a further step.
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { call, probing, readyInstances } from '#e2e/scenarios/support.ts';
 
 const ip = '127.0.1.1';
-const page = readFileSync(join(import.meta.dirname, '../../../docs/install.md'), 'utf8');
+const page = readFileSync(join(import.meta.dirname, '../../../docs/getting-started/install.md'), 'utf8');
 
 let scratch: Scratch;
 let config: string;

@@ -1,4 +1,4 @@
-// docs/master-key.md with two controllers, each with a CA directory of its own, and an app with a secret.
+// docs/guides/master-key.md with two controllers, each with a CA directory of its own, and an app with a secret.
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-// Secures the store of a running cluster, with the steps of docs/store.md.
+// Secures the store of a running cluster, with the steps of docs/guides/store.md.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { Cluster } from '#e2e/harness/cluster.ts';

@@ -184,7 +184,7 @@ export async function removeMachine(
   }
 }
 
-const rotation = 'docs/control-plane.md#replace-the-ca';
+const rotation = 'docs/guides/control-plane.md#replace-the-ca';
 
 /** Returns the addresses of the running controllers. That of a member is also in its first endpoint, if its API has only names. */
 async function controllerHosts(context: InstallContext): Promise<string[]> {

@@ -71,11 +71,11 @@ async function refuseWorkingNode(endpoints: readonly string[], ip: string | unde
 async function moveStore(clusterId: string, ip: string): Promise<void> {
   if (!isConfigured(store))
     throw new PhotonError('unsupported', 'this machine does not run the embedded store', {
-      next: 'Name the first machine with --ip. With etcd, replace the member: docs/control-plane.md',
+      next: 'Name the first machine with --ip. With etcd, replace the member: docs/guides/control-plane.md',
     });
   if (((await readOwnPlace())?.address ?? ip) !== ip)
     throw new PhotonError('invalid_argument', `${ip} is not the address of this machine in the WireGuard mesh`, {
-      next: 'Omit --ip. If the address outside the mesh has changed: docs/sites.md#change-an-address',
+      next: 'Omit --ip. If the address outside the mesh has changed: docs/guides/sites.md#change-an-address',
     });
   if (!(await isOwnAddress(ip))) throw new PhotonError('invalid_argument', `${ip} is no address of this machine`);
   const tls = join(installPaths.store, storeFilesDir);

@@ -202,7 +202,7 @@ export const ingressReasons = {
   floating_unreachable: row(
     { address: 'text', problem: 'text' },
     ({ address, problem }) => `could not reach Caddy at the floating address ${address}: ${problem}`,
-    "check that the network leads this address to its holder. A provider's network may need floating.command: docs/floating-address.md",
+    "check that the network leads this address to its holder. A provider's network may need floating.command: docs/guides/floating-address.md",
     'critical',
   ),
   floating_waiting: row(

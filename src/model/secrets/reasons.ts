@@ -37,7 +37,7 @@ export const secretReasons = {
     ({ controllers, key }) =>
       `no running controller has the master key ${key} (${controllers.join(', ')}), so no secret can be read or set`,
     (_, { key }) =>
-      `start a controller that has it, or put the file master-${key}.key back into the CA directory. If it is lost: docs/master-key.md#if-the-key-is-lost`,
+      `start a controller that has it, or put the file master-${key}.key back into the CA directory. If it is lost: docs/guides/master-key.md#if-the-key-is-lost`,
     'critical',
   ),
   master_key_missing: row(

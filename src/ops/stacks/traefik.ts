@@ -50,10 +50,10 @@ function describe(service: string, { hasFields, isPortGuessed, middlewares, rout
   return [
     ...(routes.length > 0
       ? [add, `  ${hasFields ? field : `x-photoncloud: { ${field} }`}`]
-      : [`${unread}. Run Traefik on that network, or write a route: see docs/routes.md`]),
+      : [`${unread}. Run Traefik on that network, or write a route: see docs/guides/routes.md`]),
     ...(isPortGuessed ? ['  The compose file names no port: check that the app listens at the one in the route'] : []),
     ...(middlewares.length > 0
-      ? [`  The route would lack these middlewares: ${middlewares.join(', ')}. Its options are in docs/routes.md`]
+      ? [`  The route would lack these middlewares: ${middlewares.join(', ')}. Its options are in docs/guides/routes.md`]
       : []),
     ...(routers.length > 0 ? [`  No route is equivalent to these routers: ${routers.join(', ')}`] : []),
   ];

@@ -35,7 +35,10 @@ const removal = (ip: string): string => `photoncloud-ctl control-plane remove ${
 
 function requireQuorum(members: readonly Member[]): void {
   if (toleranceOf(members) < 0)
-    throw refusal('the store has no quorum', 'Start its lost machines. If they are lost for good, restore a backup: docs/backup.md');
+    throw refusal(
+      'the store has no quorum',
+      'Start its lost machines. If they are lost for good, restore a backup: docs/guides/cluster-backup.md',
+    );
 }
 
 /** Returns the named addresses that must join, in order. If there are none, the members are only updated. Throws `invalid_argument`. */
@@ -79,7 +82,7 @@ export function checkVersions(added: readonly string[], members: readonly Member
   const flawed = [...new Set(all.filter(isFlawed))];
   if (flawed.length === 0) return [];
   const message = `etcd ${flawed.join(', ')} has known flaws: a compromised node can bypass its permissions`;
-  return [warning(message, `update to etcd ${fixedEtcd}: docs/control-plane.md#update-etcd`)];
+  return [warning(message, `update to etcd ${fixedEtcd}: docs/guides/control-plane.md#update-etcd`)];
 }
 
 /** Checks a machine that gets a member. `hasEtcdUnit`: the unit of etcd's own package is enabled or runs. */

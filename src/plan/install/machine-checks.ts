@@ -128,7 +128,10 @@ function checkVersions({ caddyVersion, docker, podman }: MachineFacts, { isIngre
     const [version, { newest, oldest }] = [found[program], testedVersions[program]];
     if (version === undefined || isTested(program, version)) return [];
     const message = `${program} ${version} is outside the tested range, ${oldest} to ${newest}`;
-    return warning(message, 'it may work: check the machine with photoncloud-ctl doctor. See docs/install.md#what-was-tested');
+    return warning(
+      message,
+      'it may work: check the machine with photoncloud-ctl doctor. See docs/getting-started/install.md#what-was-tested',
+    );
   });
 }
 
@@ -163,7 +166,9 @@ function planDocker({ configured, docker }: MachineFacts): Partial<Planned<Machi
 
 function planPodman({ hasNetavark, isListening, version }: NonNullable<MachineFacts['podman']>): Partial<Planned<MachineChange>> {
   const without = (problem: string, advice: string): Partial<Planned<MachineChange>> => ({
-    troubles: [warning(`${problem}, so it can't run the cluster's containers`, `${advice}, and see docs/install.md#use-podman`)],
+    troubles: [
+      warning(`${problem}, so it can't run the cluster's containers`, `${advice}, and see docs/getting-started/install.md#use-podman`),
+    ],
   });
   if (version.localeCompare('4.3', 'en', { numeric: true }) < 0)
     return without(`Podman ${version} is too old`, 'install Podman 4.3 or newer');

@@ -51,7 +51,8 @@ export function readRemote(
   const [, major = 0, minor = 0] = (/^glibc (\d+)\.(\d+)/.exec(text('glibc')) ?? []).map(Number);
   if (major * 1000 + minor < 2034)
     throw unsupported(`${text('system')} has no glibc 2.34`, 'Use Debian 12, Ubuntu 22.04, or a newer system');
-  if (!said.has('systemd')) throw unsupported('systemd does not run there', 'Join it by hand: docs/install.md#install-by-hand');
+  if (!said.has('systemd'))
+    throw unsupported('systemd does not run there', 'Join it by hand: docs/getting-started/install.md#install-by-hand');
   const skewS = Math.round(Number(text('now')) - nowMs / 1000);
   if (!(Math.abs(skewS) <= largestSkewS))
     throw unsupported(`its clock differs from this one by ${skewS} s`, 'Run on both machines: timedatectl set-ntp true');
@@ -81,7 +82,7 @@ export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: st
   if (!installed) return;
   if (installed.nodeId !== nodeId)
     throw new PhotonError('invalid_argument', `it is node/${installed.nodeId} already, and would not become node/${nodeId}`, {
-      next: `Use --node ${installed.nodeId}. For another id, first remove the node: docs/drain.md#remove-a-machine-for-good`,
+      next: `Use --node ${installed.nodeId}. For another id, first remove the node: docs/guides/drain.md#remove-a-machine-for-good`,
     });
   if (named !== undefined && ![named, ''].includes(installed.releaseId))
     throw new PhotonError(

@@ -73,7 +73,7 @@ export async function readWireguardState(files: Files, paths: Paths): Promise<Wi
   throw new PhotonError('invalid_config', 'the file is damaged', { where: paths.wireguard, next: repairMesh });
 }
 
-export const repairMesh = 'Delete the file, and follow docs/sites.md#repair-a-node';
+export const repairMesh = 'Delete the file, and follow docs/guides/sites.md#repair-a-node';
 
 export function writeWireguardState(files: Files, paths: Paths, state: WireguardState): Promise<void> {
   return files.write(paths.wireguard, `${JSON.stringify(state)}\n`, 0o600);

@@ -73,7 +73,11 @@ export function scenarioOn(system: SystemName): void {
   test('the system has the versions that the guide names', async () => {
     const commands = { Docker: 'dockerd --version', Podman: 'podman --version', Caddy: 'caddy version', etcd: `${etcdProgram} --version` };
     const found = Object.entries(commands).map(async ([name, line]) => [name, /\d+\.\d+/.exec(await one.must(line))?.[0]]);
-    assert.deepEqual(Object.fromEntries(await Promise.all(found)), systems[system].versions, 'update systems.ts and docs/install.md');
+    assert.deepEqual(
+      Object.fromEntries(await Promise.all(found)),
+      systems[system].versions,
+      'update systems.ts and docs/getting-started/install.md',
+    );
   });
 
   test('the package installs, and install creates a cluster', async () => {

@@ -78,8 +78,8 @@ function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   const down = all.flatMap(({ hosts, isHealthy }) => (isHealthy ? [] : hosts.slice(0, 1)));
   const advice =
     all.length >= 3 && down.length > 0
-      ? `bring back ${down.join(' and ')}; for a machine that is lost for good: docs/control-plane.md`
-      : 'repair or add members, until three machines have a healthy one: docs/control-plane.md';
+      ? `bring back ${down.join(' and ')}; for a machine that is lost for good: docs/guides/control-plane.md`
+      : 'repair or add members, until three machines have a healthy one: docs/guides/control-plane.md';
   return [{ part: 'store', message, advice }];
 }
 
@@ -113,7 +113,7 @@ function ingressPoints(tables: ClusterTables, services: readonly Service[], cert
   const broken = nodes.find(({ node_id: id }) => !serving.includes(id));
   const advice = broken
     ? `photoncloud-ctl why node/${broken.node_id}`
-    : 'give more nodes the role ingress: docs/control-plane.md#serve-routes-on-every-member';
+    : 'give more nodes the role ingress: docs/guides/control-plane.md#serve-routes-on-every-member';
   const point = (ids: readonly string[], what: string): SinglePoint[] =>
     isSpread(tables, ids) ? [] : [{ part: 'ingress', message: `${ids[0] ? `only ${ids[0]}` : 'no node'} serves ${what}`, advice }];
   const host = tables.meta?.record.dashboard_host;
@@ -141,7 +141,7 @@ function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
   if (!state) {
     if (!nodes.some(isIngress) || meta?.ingress?.trusted_proxies.length) return [];
     const message = 'no address moves between the ingress nodes: the clients of a lost one fail';
-    const advice = 'set floating_address (docs/floating-address.md), or name a load balancer in ingress.trusted_proxies';
+    const advice = 'set floating_address (docs/guides/floating-address.md), or name a load balancer in ingress.trusted_proxies';
     return [{ part: 'address', message, advice }];
   }
   const problem = floatingProblemOf(state, nodes, tables.liveness);
@@ -162,7 +162,7 @@ function portPoints(services: readonly Service[]): SinglePoint[] {
     stopped || machinePortsOf(run).every(({ addr }) => isLoopback(addr)) ? [] : name,
   );
   const what = 'these services publish ports at the address of their machine';
-  return listing('address', what, names, 'give them routes instead: docs/routes.md');
+  return listing('address', what, names, 'give them routes instead: docs/guides/routes.md');
 }
 
 /** Returns the advice for a service that only lacks nodes whose agent is absent; undefined for any other. */
@@ -204,7 +204,7 @@ function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
 function dataPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   const names = services.map((service) => named(service.name, nodesWithData(tables, service)));
   const advice =
-    'give PostgreSQL replicas: photoncloud-ctl db create IMAGE NAME --replicas 3. Others wait for that machine, or for a restore of their last backup: docs/volume-backups.md';
+    'give PostgreSQL replicas: photoncloud-ctl db create IMAGE NAME --replicas 3. Others wait for that machine, or for a restore of their last backup: docs/guides/volume-backups.md';
   return listing('data', 'these services have volumes that exist on one machine only', names, advice);
 }
 

@@ -76,7 +76,7 @@ function inOrder<M extends Installed>(machines: readonly M[]): { machine: M; fro
       if (machine.current) return { machine, from: machine.current };
       throw new PhotonError('unsupported', `its programs are not in ${installPaths.current}`, {
         where: `node/${machine.nodeId}`,
-        next: 'Upgrade this cluster by hand: docs/upgrade.md#upgrade-by-hand',
+        next: 'Upgrade this cluster by hand: docs/guides/upgrade.md#upgrade-by-hand',
       });
     });
 }

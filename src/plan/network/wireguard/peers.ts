@@ -85,7 +85,7 @@ export function cutOffFrom(members: readonly Peer[]): { message: string; advice:
   const places = members.map(({ address, endpoint }) => endpointAt(endpoint ?? address)).join(', ');
   return {
     message: `this machine reaches no store, as WireGuard gets no answer from ${places}`,
-    advice: `open or forward UDP port ${wireguardPort} to that machine, and check that it runs; see docs/sites.md#if-a-node-does-not-connect`,
+    advice: `open or forward UDP port ${wireguardPort} to that machine, and check that it runs; see docs/guides/sites.md#if-a-node-does-not-connect`,
   };
 }
 

@@ -28,14 +28,14 @@ export async function move(): Promise<Figure[]> {
     const overSsh = megabytes / (await secondsOf(() => copy(one, data, two, '/srv/first')));
     await two.must('rm -r /srv/first');
     const rate = megabytes / (await copySeconds(cluster, two));
-    await moving.mustCtl(cluster, 'volume', 'delete', 'db', '--node', one.name, '--force');
+    await moving.mustCtl(cluster, 'volume', 'delete', 'db', '--node', one.name, '--yes');
 
     await moving.loadPostgres(two, await moving.containerOf(two, 'db'));
     await moving.mustCtl(cluster, 'volume', 'move', 'db', '--to', one.name);
     const { ready_at: ready = '', stopped_at: stopped = '' } = await moving.endedMove(cluster, 'db');
     const stop = { value: (Date.parse(ready) - Date.parse(stopped)) / 1000, unit: 's' };
     await moving.mustCtl(cluster, 'delete', 'service', 'db', '--wait');
-    await moving.mustCtl(cluster, 'volume', 'delete', 'db', '--node', two.name, '--force');
+    await moving.mustCtl(cluster, 'volume', 'delete', 'db', '--node', two.name, '--yes');
 
     await start(one, data);
     const twoPasses = await stopByHand([one, data], [two, '/srv/second'], true);

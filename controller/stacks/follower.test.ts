@@ -540,7 +540,7 @@ test('a token is stored only after it has worked, never in plaintext, and goes t
     [],
   );
   assert.equal((await readRecord(api, 'stack', [stack]))?.source?.git?.routes?.length, 1);
-  await collect(ops.deleteStack(admin, { stack, force: true }));
+  await collect(ops.deleteStack(admin, { stack, confirm: true }));
   await until(async () => !(await status()));
   assert.deepEqual(
     (await readRecords(api, 'secret', [stack])).filter(({ name }) => name.startsWith('git:')),

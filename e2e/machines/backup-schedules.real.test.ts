@@ -129,6 +129,6 @@ test('the backups are listed while their node is lost, and after their stack is 
   await revokeLease(cluster, 'liveness/node-1');
   const refused = await deployer.ctl(['backup', 'run', 'db']);
   assert.match(`${refused.code} ${refused.stdout}`, /^1 .*node-1/s);
-  await sh('photoncloud-ctl stack delete shop --force');
+  await sh('photoncloud-ctl stack delete shop --yes');
   assert.equal((await sh('photoncloud-ctl backup list shop-db')).match(/^[0-9a-f]{8}/gm)?.length, 2);
 });

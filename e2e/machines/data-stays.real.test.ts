@@ -58,7 +58,7 @@ test("an image's volume survives an update without the command reading the image
   assert.match(await must(admin, 'get', 'volume'), /^[^\n]*\n[^\n]*shop-db[^\n]* node-2 [^\n]*shop_db\.at\.www_\w{8}[^\n]*\n$/);
   assert.equal(await inside(second, 'shop-db', 'cat /www/table'), 'row\n');
   await must(admin, 'node', 'uncordon', second.name);
-  await must(admin, 'stack', 'delete', 'shop', '--force', '--wait');
+  await must(admin, 'stack', 'delete', 'shop', '--yes', '--wait');
 });
 
 test('after a restore, a stack waits for the node with its data, and the advice starts it there', async () => {

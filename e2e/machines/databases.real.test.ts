@@ -52,7 +52,7 @@ test("through the API, a stack's deployer deletes the stack and finds its databa
   const login = `PHOTONCLOUD_URL=https://${cluster.first.ip}:8443 PHOTONCLOUD_TOKEN=${token} PHOTONCLOUD_CA_FILE=/srv/ca.pem`;
   await cluster.first.write('/srv/ca.pem', cluster.admin.identity.ca);
   const asDeployer = (line: string): Promise<Output> => cluster.first.run(`cd /srv/shop; ${login} photoncloud-ctl ${line}`);
-  for (const line of [`stack delete shop --force ${wait}`, `stack deploy shop ${wait}`]) {
+  for (const line of [`stack delete shop --yes ${wait}`, `stack deploy shop ${wait}`]) {
     const { code, stderr, stdout } = await asDeployer(line);
     assert.equal(code, 0, stdout + stderr);
   }

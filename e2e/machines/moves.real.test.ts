@@ -81,8 +81,8 @@ test('a move keeps SQLite in WAL mode, a mapped file, hard links, holes, attribu
 test('a person deletes the outdated copy, and only that one', async () => {
   assert.match(await ctl('volume', 'list'), /\nfiles +node-1 .* files +yes\nfiles +node-2 .* - +outdated\n/);
   assert.match(await ctl('volume', 'show', 'files'), /State: +outdated/);
-  assert.match((await cluster.admin.ctl(['volume', 'delete', 'files', '--force'])).stderr, /volume delete files --node node-2/);
-  await ctl('volume', 'delete', 'files', '--node', second.name, '--force');
+  assert.match((await cluster.admin.ctl(['volume', 'delete', 'files', '--yes'])).stderr, /volume delete files --node node-2/);
+  await ctl('volume', 'delete', 'files', '--node', second.name, '--yes');
   assert.equal(await second.must('docker volume ls --quiet; ls /var/lib/photoncloud/marks'), '');
   await first.must(`test -e ${directoryOf('files')}/sparse`);
 });

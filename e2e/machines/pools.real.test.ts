@@ -104,7 +104,7 @@ test('a volume keeps its data if its pool changes, and if Docker forgets it', as
 
 test('volume delete removes the files in the pool', async () => {
   await must('delete', 'service', 'one', '--wait');
-  await must('volume', 'delete', 'one', '--force');
+  await must('volume', 'delete', 'one', '--yes');
   assert.equal(await worker.must('ls -A /mnt/ssd/photoncloud/prod'), '');
 });
 

@@ -127,7 +127,7 @@ test('a published port takes no traffic from a running program, and the reason n
   for (const [name, [, reason]] of Object.entries(claims)) await reasonOf(`thief-${name}`, reason);
   assert.equal(await ask(outside, `tcp:${ip}:7001`), `tcp:7001 ${outside.ip}`);
   assert.equal(await ask(outside, `udp:${ip}:7002`), `udp:7002 ${outside.ip}`);
-  await deployer.ctl(['stack', 'delete', 'thief', '--force']);
+  await deployer.ctl(['stack', 'delete', 'thief', '--yes']);
 });
 
 test('thousands of listeners hide no port from the check', async (t) => {
@@ -142,7 +142,7 @@ test('thousands of listeners hide no port from the check', async (t) => {
   await reasonOf('hidden-web', new RegExp(`^port_taken: 0.0.0.0:${last} is in use by another process`));
   const error = `docker inspect -f '{{.State.Error}}' $(docker ps -aq --filter label=photoncloud.service=hidden-web)`;
   assert.equal(await cluster.first.must(error), '\n', 'Docker has not tried the port');
-  await deployer.ctl(['stack', 'delete', 'hidden', '--force']);
+  await deployer.ctl(['stack', 'delete', 'hidden', '--yes']);
 });
 
 test('a DHCP server of the machine serves a neighbour without an address', async (t) => {

@@ -101,7 +101,7 @@ test("an operator's relative paths are beside the compose file, and a deployment
   await deploy(admin, 'beside', '/srv/beside', keys);
   await inside('beside', 'echo row >/data/table; echo second >>/app.db');
   assert.equal(await first.must('cat /srv/beside/data/table /srv/beside/app.db'), 'row\nfirst\nsecond\n');
-  await admin.ctl(['stack', 'delete', 'beside', '--force', '--wait']);
+  await admin.ctl(['stack', 'delete', 'beside', '--yes', '--wait']);
   await deploy(admin, 'beside', '/srv/copy', keys);
   assert.equal(await inside('beside', 'cat /data/table /app.db'), 'row\nfirst\nsecond\n');
 });

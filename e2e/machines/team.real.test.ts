@@ -136,7 +136,7 @@ async function checkRefused(page: Page, status: number): Promise<void> {
     changeService: { service: 'notes-web', variables: { THEME: 'light' } },
     rollbackStack: { stack: 'notes', to: 1, restoreAllEnv: true },
     stackVariables: { stack: 'notes' },
-    deleteStack: { stack: 'notes', force: true },
+    deleteStack: { stack: 'notes', confirm: true },
   })) {
     const response = await callAs(page, operation, input);
     assert.equal(response.status, status, `${operation}: ${response.text}`);

@@ -74,7 +74,7 @@ for (const { advice, age, format } of unsupported)
       const writes: [string[], object?][] = [
         [['apply', '-f', '-'], { kind: 'Service', ...web, replicas: 3 }],
         [['delete', 'service', 'web']],
-        [['volume', 'delete', 'data', '--force']],
+        [['volume', 'delete', 'data', '--yes']],
         [['put', 'cluster', '--force'], current],
       ];
       for (const [args, input] of writes) {

@@ -87,8 +87,8 @@ test('a deployer who does not see the server purges no variables while the datab
   const { app, pipeline } = await start(t);
   await pipeline('setStackVariables', { stack: 'shop', setVariables: { KEY: 'kept' } });
   assert.equal((await pipeline('applyDocuments', documentsOf(app('web')))).status, 200);
-  await pipeline('deleteStack', { stack: 'shop', force: true });
-  assert.match((await pipeline('deleteStack', { stack: 'shop', force: true, purge: true })).text, /may have a database on main/);
+  await pipeline('deleteStack', { stack: 'shop', confirm: true });
+  assert.match((await pipeline('deleteStack', { stack: 'shop', confirm: true, purge: true })).text, /may have a database on main/);
   assert.match((await pipeline('readStackVariables', { stack: 'shop' })).text, /kept/);
 });
 

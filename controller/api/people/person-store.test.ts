@@ -419,7 +419,7 @@ test('a deployer of a stack deploys it on a common network, and the audit has th
   for (const operation of [ops.diffStack, ops.deployStack])
     await assert.rejects(collect<unknown, unknown>(operation(context, attack)), /you may not write service\/shop-evil: the port 8080/);
   assert.equal((await root.store.get(key('cluster'))).revision, revision);
-  const { result: deleted } = await collect(ops.deleteStack(context, { stack: 'shop', force: true }));
+  const { result: deleted } = await collect(ops.deleteStack(context, { stack: 'shop', confirm: true }));
   assert.deepEqual(
     deleted.map(({ action }) => action),
     ['deleted'],

@@ -121,7 +121,7 @@ test('a directory of the machine moves on request, never into one with files, an
 
   await ctl('volume', 'move', '/srv/site', '--to', target.name, '--with-paths');
   assert.equal(await target.must(`docker exec ${await containerOf(target, 'site')} cat /data/index`), 'page\n');
-  const deletion = ['volume', 'delete', '/srv/site', '--node', source.name, '--force'];
+  const deletion = ['volume', 'delete', '/srv/site', '--node', source.name, '--yes'];
   assert.match((await cluster.admin.ctl(deletion)).stderr, /never deletes a directory/);
   assert.equal(await source.must('cat /srv/site/index; rm -r /srv/site'), 'page\n');
   await ctl(...deletion);

@@ -42,7 +42,7 @@ test("a deployer's image changes no file of a read-only directory that an operat
   // Docker creates the volume before it refuses this image.
   await deploy(deployer, { image: 'localhost/invalid:1', command, volumes });
   await waitFor('the failure', async () => (await instances(cluster, 'site-app'))[0]?.reason?.includes('not a directory'));
-  await deployer.ctl(['stack', 'delete', 'site', '--force', '--wait']);
+  await deployer.ctl(['stack', 'delete', 'site', '--yes', '--wait']);
   assert.equal(await first.must('docker volume ls --quiet'), '');
 
   await deploy(deployer, { image: 'localhost/links:1', command, volumes });
@@ -53,7 +53,7 @@ test("a deployer's image changes no file of a read-only directory that an operat
   await deployer.apply([{ name: 'copier', mesh_mode: 'none', health: { type: 'none' }, run }]);
   await started('copier');
   await deployer.ctl(['delete', 'service', 'copier', '--force']);
-  await deployer.ctl(['stack', 'delete', 'site', '--force', '--wait']);
+  await deployer.ctl(['stack', 'delete', 'site', '--yes', '--wait']);
 
   const script = '(ls /empty; sh /scripts/run) >/host/marker; sleep 9999';
   const granted = { image: busyboxImage, command: ['sh', '-c', script], volumes: [...volumes, '/srv/private:/host'] };

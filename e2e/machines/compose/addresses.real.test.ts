@@ -47,7 +47,7 @@ const compose: Runner = {
 const stack: Runner = {
   name: 'as a stack',
   up: (project) => `photoncloud-ctl stack deploy ${project} --allow-host-access ${wait}`,
-  down: (project) => `photoncloud-ctl stack delete ${project} --force`,
+  down: (project) => `photoncloud-ctl stack delete ${project} --yes`,
   label: (project, service) => `photoncloud.service=${project}-${service}`,
 };
 

@@ -56,7 +56,7 @@ const stack: Runner = {
   name: 'stack',
   up: (project) => `${stack.create(project)} --wait=${patienceMs / 1000}s`,
   create: (project) => `photoncloud-ctl stack deploy ${project} --profile all --build --allow-host-access`,
-  down: (project) => `photoncloud-ctl stack delete ${project} --force`,
+  down: (project) => `photoncloud-ctl stack delete ${project} --yes`,
   label: (project, service) => `photoncloud.service=${project}-${service}`,
 };
 

@@ -88,10 +88,10 @@ test('from another machine, each kind of data is found, and used once its node i
 
   await second.must('cd /srv/shop; docker-compose down --timeout 0');
   assert.equal((await shop(0)).match(/ unchanged$/gm)?.length, 5);
-  await admin.ctl(['stack', 'delete', 'shop', '--force', wait]);
+  await admin.ctl(['stack', 'delete', 'shop', '--yes', wait]);
   await shop(0, ['--data-on=node-2']);
   await assertRows(second, 'shop', names);
-  await admin.ctl(['stack', 'delete', 'shop', '--force', wait]);
+  await admin.ctl(['stack', 'delete', 'shop', '--yes', wait]);
 });
 
 test('on its own machine, a project needs no option, and readers, monitors and the Docker socket cause no refusal', async () => {
@@ -160,7 +160,7 @@ test('a stack and a project of Docker Compose reach each other on an external ne
   const call = (from: string, name: string): Promise<string> =>
     second.must(`docker exec ${from} nc -w 3 ${name} 80 -e sh -c 'head -n 1 >&2' 2>&1`);
   const web = containerOf('site-web');
-  t.after(() => admin.ctl(['stack', 'delete', 'site', '--force']));
+  t.after(() => admin.ctl(['stack', 'delete', 'site', '--yes']));
 
   await first.write('/srv/site/compose.yaml', file('web'));
   assert.match(await deploy(2, 'site', '/srv/site'), /edge on node-2.*--data-on node-2/s);

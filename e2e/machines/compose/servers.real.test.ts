@@ -58,7 +58,7 @@ test("the README's example answers a second machine: WordPress saves a blog in M
   const { admin, first } = cluster;
   const readme = readFileSync(join(import.meta.dirname, '../../../README.md'), 'utf8');
   // It has the same port.
-  await admin.ctl(['stack', 'delete', 'shop', '--force', '--wait']);
+  await admin.ctl(['stack', 'delete', 'shop', '--yes', '--wait']);
   await first.write('/srv/compose.yaml', /^# compose\.yaml\n(.*?)^```/ms.exec(readme)?.[1] ?? '');
   await first.write('/srv/.env', 'PASSWORD=secret\n');
   const { code, stderr, stdout } = await admin.ctl(['stack', 'deploy', 'blog', '-f', '/srv/compose.yaml', '--wait']);

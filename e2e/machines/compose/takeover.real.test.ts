@@ -180,7 +180,7 @@ test('uninstall --purge names the old containers, and keeps the volumes that Doc
   const app = { image: busyboxImage, expose: [8080], volumes: ['used:/used'], deploy: { placement: { constraints: ['node.id==node-1'] } } };
   await cluster.first.write('/srv/blog/compose.yaml', JSON.stringify({ services: { app }, volumes: { used: {} } }));
   await must(
-    `cd /srv/blog; photoncloud-ctl stack deploy blog ${wait}; photoncloud-ctl stack delete blog --force ${wait}; docker-compose create`,
+    `cd /srv/blog; photoncloud-ctl stack deploy blog ${wait}; photoncloud-ctl stack delete blog --yes ${wait}; docker-compose create`,
   );
   // Now nothing shows that the volumes of the shop are in use.
   const ofStack = 'docker ps --quiet --filter label=photoncloud.cluster';

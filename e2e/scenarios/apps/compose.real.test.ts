@@ -95,10 +95,10 @@ test('a volume is listed with its size, and its data is deleted after its stack,
   const [volume] = (await volumes()).filter((row) => row.volume === 'blog_data');
   assert.deepEqual([volume?.services, volume?.in_use, volume?.is_own], [['blog-my-api', 'blog-web'], true, true]);
   assert.ok((volume?.size_bytes ?? 0) > 0, JSON.stringify(volume));
-  const remove = () => cluster.ctl(['volume', 'delete', 'blog_data', '--force']);
+  const remove = () => cluster.ctl(['volume', 'delete', 'blog_data', '--yes']);
   const refused = await remove();
   assert.deepEqual([refused.code, /blog-my-api, blog-web use it/.test(refused.stderr)], [2, true], refused.stderr);
-  const ended = await cluster.ctl(['stack', 'delete', 'blog', '--force', '--wait=300s']);
+  const ended = await cluster.ctl(['stack', 'delete', 'blog', '--yes', '--wait=300s']);
   assert.equal(ended.code, 0, ended.stdout + ended.stderr);
   assert.match((await cluster.ctl(['stack', 'list'])).stdout, /^STACK.*\nshop +4\/4 +ready\n$/);
   const deleted = await remove();

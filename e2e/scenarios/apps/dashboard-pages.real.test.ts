@@ -223,7 +223,7 @@ test('the pages fit a phone, and a volume without a service can be deleted', asy
   }
   await page.getByRole('table', { name: 'volumes' }).waitFor();
   assert.equal(await button('Delete').count(), 0);
-  assert.equal((await cluster.ctl(['stack', 'delete', 'shop', '--force'])).code, 0);
+  assert.equal((await cluster.ctl(['stack', 'delete', 'shop', '--yes'])).code, 0);
   await button('Delete').click();
   await confirm('Delete');
   await page.getByText('No volumes yet').waitFor();

@@ -132,7 +132,7 @@ test('an edit of a mounted file is sent, and an app that is installed again has 
     created_at: '2026-12-01T00:00:00Z',
   };
   await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), volume);
-  await ctl(context, 'stack', 'delete', 'notes', '--force');
+  await ctl(context, 'stack', 'delete', 'notes', '--yes');
   assert.equal(await app(context, 'install', 'notes', '--host', 'notes.example.org'), timedOut);
   assert.deepEqual(await variablesOf(context, 'notes'), variables);
   assert.match(context.printed.err, /starts without the edits that notes had.* --to 3\n/);
@@ -212,7 +212,7 @@ test('an installation asks nothing if the stack exists, and for no value that th
   await assert.rejects(app(context, 'install', 'notes'), /the stack notes exists/);
   const volume = { service: 'notes-web', slot: '0', node_id: 'n1', sources: ['notes_data'], created_at: '2026-12-01T00:00:00Z' };
   await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), volume);
-  await ctl(context, 'stack', 'delete', 'notes', '--force');
+  await ctl(context, 'stack', 'delete', 'notes', '--yes');
   assert.equal(await app(context, 'install', 'notes', '--host', 'notes.local'), timedOut);
   assert.deepEqual([asked.length, (await variablesOf(context, 'notes'))['PW']], [2, 'first']);
   await assert.rejects(collect(context.ops.deployApp({ stack: 'notes', variables: { PW: 'second' } })), /has other values for PW/);
@@ -233,7 +233,7 @@ test('an installation over kept data does not generate a password that was liter
   // The installation leaves the history.
   for (let at = 0; at < 20; at++) await collect(setStackVariables(context, { stack: 'notes', setVariables: { MODE: String(at) } }));
   assert.ok(!(await readStackRecord(context, 'notes'))?.deployments?.some(({ origin }) => origin.type === 'template'));
-  await ctl(context, 'stack', 'delete', 'notes', '--force');
+  await ctl(context, 'stack', 'delete', 'notes', '--yes');
   await push('');
   for (const [stack, isGenerated] of [
     ['notes', false],

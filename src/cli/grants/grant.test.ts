@@ -256,7 +256,7 @@ test('a stack asks once for all its services, before it writes one', async () =>
   await refused(context, deploy, /a privileged container: full control of the machine/);
   const text = await expect(deploy(allow), 0, /grant\/shop-web created/);
   assert.equal(text.match(/oom_score_adj is ignored/g)?.length, 1);
-  await expect(run(context, ['stack', 'delete', 'shop', '--force']), 0);
+  await expect(run(context, ['stack', 'delete', 'shop', '--yes']), 0);
   assert.equal(await grantIn(context, 'shop-web'), null);
 });
 

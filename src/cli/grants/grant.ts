@@ -4,7 +4,7 @@ import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ListedGrant } from '#ops/grants/grants.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
-import { idArgument } from '#cli/core/command.ts';
+import { idArgument, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, confirm, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import { recordTable } from '#cli/output/columns.ts';
@@ -33,7 +33,7 @@ export function addGrantCommands(program: Command): void {
     .command('revoke')
     .description('delete the grant of a service, and stop the instances that use it')
     .addArgument(idArgument('grant', '<grant>'))
-    .option('--yes', 'revoke it without a question', false)
+    .addOption(yesFlag())
     .run((context, service, { yes }) => revoke(context, service, yes));
 }
 

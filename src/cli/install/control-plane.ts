@@ -4,6 +4,7 @@ import type { InstallHost } from '#install/context.ts';
 import { count } from '#model/core/count.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { ControlPlane } from '#install/control-plane/change.ts';
+import { yesFlag } from '#cli/core/command.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { describeSinglePoints } from '#cli/output/single-points.ts';
@@ -19,7 +20,7 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
     .argument('<machine...>', 'address, node id or SSH destination')
     .option('--etcd <file>', 'program to copy to the new machines (default: their installed etcd)')
     .option('--no-ingress', 'do not give these machines the role ingress')
-    .option('-y, --yes', 'install missing packages without asking', false)
+    .addOption(yesFlag('install missing packages without asking'))
     .runDirect(async (context, machines, options) =>
       showChange(context, (await load()).addMembers({ ...context, env }, machines, options)),
     );

@@ -3,6 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
+import { yesFlag } from '#cli/core/command.ts';
 import type { GlobalFlags } from '#cli/core/options.ts';
 import { defaultWireguardRange } from '#model/network/wireguard.ts';
 import type { Peer } from '#model/core/generated.ts';
@@ -55,7 +56,7 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .command('uninstall')
     .description('stop PhotonCloud on this machine, and remove its units, rules and containers')
     .option('--purge', 'also delete its data: volumes, store, keys and settings', false)
-    .option('-y, --yes', 'do not ask', false)
+    .addOption(yesFlag())
     .runAlone(async (options) => (await import('#install/installer/uninstall.ts')).uninstall(host, options));
   addMachineCommands(program, host);
 }

@@ -5,7 +5,7 @@ import { age } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Labels } from '#model/core/generated.ts';
 import type { TokenOptions } from '#ops/nodes/tokens.ts';
-import { collect, durationFlag, positiveNumber } from '#cli/core/command.ts';
+import { collect, durationFlag, positiveNumber, yesFlag } from '#cli/core/command.ts';
 import { get } from '#cli/records/get.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
@@ -42,7 +42,7 @@ function newNodeOptions<A extends unknown[]>(command: Command<A>) {
 export function addJoinCommands(node: Command, env: Environment, join: () => Promise<void>): void {
   newNodeOptions(node.command('add <hosts...>').description('install PhotonCloud on machines over SSH, each as [USER@]HOST, and join them'))
     .option('--release <file>', 'package for machines of another architecture; may be repeated', collect)
-    .option('-y, --yes', 'install missing packages without asking', false)
+    .addOption(yesFlag('install missing packages without asking'))
     .runDirect(async (context, hosts, options) =>
       printAdded(context, await (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env })),
     );

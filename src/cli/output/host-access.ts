@@ -8,7 +8,7 @@ import type { AccessRequest } from '#plan/grants/request.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
 import { describeHostAccess, describeSecret, escapeInvisible } from '#plan/grants/describe-access.ts';
 import type { Context } from '#cli/core/context.ts';
-import type { Terminal } from '#platform/terminal.ts';
+import { type Terminal, visible } from '#platform/terminal.ts';
 
 /** Returns the option `--allow-host-access`. */
 export function allowFlag() {
@@ -59,6 +59,17 @@ function yamlLines(value: unknown): string[] {
 /** Asks a question, and returns whether the operator answers yes; undefined without a terminal. */
 export async function confirm({ ask }: Terminal, question: string): Promise<boolean | undefined> {
   return ask && /^y(es)?$/i.test((await ask(`${question} [y/N] `)).trim());
+}
+
+/** Runs an operation. If it throws `unconfirmed`, shows that message at a terminal, and runs it again if the user agrees. */
+export async function withConfirmation<R>(terminal: Terminal, yes: boolean, operation: (confirm: boolean) => Promise<R>): Promise<R> {
+  try {
+    return await operation(yes);
+  } catch (thrown) {
+    if (!(thrown instanceof PhotonError) || thrown.code !== 'unconfirmed' || !terminal.ask) throw thrown;
+    if (await confirm(terminal, `${visible([thrown.where ?? [], thrown.message].flat().join(': '))}\nContinue?`)) return operation(true);
+    throw new PhotonError('unconfirmed', 'nothing was changed');
+  }
 }
 
 /** Returns the request with the values of the variables that `printRequests` lists. */

@@ -3,7 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
-import { durationFlag } from '#cli/core/command.ts';
+import { durationFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { confirm } from '#cli/output/host-access.ts';
 import { printResult, printText, printWarnings } from '#cli/output/result.ts';
@@ -32,7 +32,7 @@ export function addRebootCommand(parent: Command): void {
     .option('--all', 'all nodes', false)
     .option('--if-required', 'only those with a pending reboot', false)
     .option('--dry-run', 'show the order and what is down meanwhile, and change nothing', false)
-    .option('--yes', 'accept what is down meanwhile, without a question', false)
+    .addOption(yesFlag('accept the downtime of services without asking'))
     .addOption(durationFlag('--wait <timeout>', 'how long to wait for each machine', '30m'))
     .addOption(new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']))
     .addOption(new Option('--cancel', 'cancel the run, or acknowledge its failure').conflicts(ofNewRun))

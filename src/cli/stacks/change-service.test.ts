@@ -52,7 +52,7 @@ test('a domain outlasts deployments, does not pause a repository, and goes with 
   assert.deepEqual((await context.ops.listServices({ service: 'shop-web' }))[0]?.urls, ['https://www.example.org']);
   await expect(stack(['history']), 0, /new domain www.example.org +web\n/);
   await expect(stack(['diff']), 0, /\ndomain shop.example.org of shop-web removed\n$/);
-  await expect(stack(['delete', '--force']), 0);
+  await expect(stack(['delete', '--yes']), 0);
   await deploy(files());
   assert.equal((await service()).routes, undefined);
 });
@@ -87,7 +87,7 @@ test("an added domain and database restrict nothing else in an operator's own fi
   const agent = '  agent: { image: localhost/agent, cap_add: [NET_ADMIN], networks: [proxy] }\nnetworks: { proxy: { name: proxy } }';
   write({ 'compose.yaml': `${files()['compose.yaml']}\n${agent}` });
   await expect(stack(['deploy', '-f', file, '--allow-host-access']), 0);
-  await expect(stack(['delete', '--force']), 0);
+  await expect(stack(['delete', '--yes']), 0);
   await expect(stack(['deploy', '-f', file, '--allow-host-access']), 0);
 });
 
@@ -120,7 +120,7 @@ test('an attached database outlasts the deletion of its stack, stops a rename, a
   await context.ops.createDatabaseServer({ image: 'postgres:17', name: 'main', resources: {} });
   await expect(run(context, ['env', 'set', 'shop-web', 'URL'], { input: 'external' }), 0);
   await collect(context.ops.changeService({ service: 'shop-web', databases: { URL: { server: 'main' } } }));
-  await expect(stack(['delete', '--force']), 0, /its services get the domains and databases/);
+  await expect(stack(['delete', '--yes']), 0, /its services get the domains and databases/);
   await deploy(files());
   assert.deepEqual((await service()).databases, [{ server: 'main', env: 'URL' }]);
   write({ 'compose.yaml': files()['compose.yaml'].replace('web:', 'app:') });

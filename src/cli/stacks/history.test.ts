@@ -176,7 +176,7 @@ test('no deployment begins while another writes, and one that was killed blocks 
   };
   write(web('', 2));
   await stack(['deploy', '-f', file], {}, { ...context, audit: Object.assign(Object.create(context.audit), { commit }) });
-  for (const args of [['deploy', '-f', file], ['pull'], ['rollback', '--to', '1'], ['delete', '--force']])
+  for (const args of [['deploy', '-f', file], ['pull'], ['rollback', '--to', '1'], ['delete', '--yes']])
     await expect(stack(args), 4, /anna@ops-1 is writing deployment 2[^]*was killed, it blocks others until 60 seconds/);
   await context.clock.advance(60_000);
   await deploy({});
@@ -280,23 +280,23 @@ test('history and variables go with the stack, but stay as long as its data does
   await deploy(web(withPassword));
   for (const flags of [[], ['--force']]) await expect(run(context, ['delete', 'stack', 'shop', ...flags]), 2, /stack delete shop/);
   await expect(stack(['delete']), 2, /shop-web; and delete its history and the variables PASSWORD/);
-  await expect(stack(['delete', '--force']), 0, /Deleted its history and the variables PASSWORD/);
+  await expect(stack(['delete', '--yes']), 0, /Deleted its history and the variables PASSWORD/);
   assert.deepEqual(await left(), [undefined, []]);
   await stack(['set-env', 'PASSWORD'], { input: 'swordfish' });
   await deploy(web(`${withPassword}\n    volumes: ["data:/data"]`, 1, 'volumes: { data: {} }'));
-  await expect(stack(['delete', '--force']), 0, /history and variables stay .*--purge/);
+  await expect(stack(['delete', '--yes']), 0, /history and variables stay .*--purge/);
   await expect(run(context, ['stack', 'list', '-o', 'json']), 0, /^\[\]/);
-  for (const args of [['delete', '--force'], ['rollback']]) await expect(stack(args), 1, /there is no stack shop/);
+  for (const args of [['delete', '--yes'], ['rollback']]) await expect(stack(args), 1, /there is no stack shop/);
   await deploy({});
   await expect(stack(['env']), 0, /swordfish/);
-  await expect(stack(['delete', '--force', '--purge']), 2, /may have the passwords of its data/);
-  await expect(stack(['delete', '--force']), 0);
+  await expect(stack(['delete', '--yes', '--purge']), 2, /may have the passwords of its data/);
+  await expect(stack(['delete', '--yes']), 0);
   const key = keyOf('demo', 'volume', 'shop-web', '0');
   await putAs(context, key, { service: 'shop-web', slot: '0', node_id: 'a', sources: ['shop_data'], created_at: '2026-12-01T00:00:00Z' });
-  await expect(stack(['delete', '--force', '--purge']), 2, /may have the passwords of its data/);
+  await expect(stack(['delete', '--yes', '--purge']), 2, /may have the passwords of its data/);
   assert.deepEqual((await context.ops.readStackVariables({ stack: 'shop' })).values, { PASSWORD: 'swordfish' });
   await context.store.transact([], [{ type: 'delete', key }]);
-  await expect(stack(['delete', '--force', '--purge']), 0, /Deleted its history and the variables PASSWORD/);
+  await expect(stack(['delete', '--yes', '--purge']), 0, /Deleted its history and the variables PASSWORD/);
   assert.deepEqual(await left(), [undefined, []]);
 });
 
@@ -314,21 +314,21 @@ test('--purge names the data that blocks it, but none of a stack with a longer n
   await put('shop-staging-web', ['shop-staging_data']);
   await put('shop-staging-db', ['shop_db']);
   await put('shop-old', ['/srv/shop']);
-  const said = await expect(stack(['delete', '--force', '--purge']), 2, /volume release shop-old\/0/);
-  assert.match(said, /volume delete shop_db --force/);
+  const said = await expect(stack(['delete', '--yes', '--purge']), 2, /volume release shop-old\/0/);
+  assert.match(said, /volume delete shop_db --yes/);
   assert.doesNotMatch(said, /shop-staging-web|shop-staging_data/);
   for (const service of ['shop-old', 'shop-staging-db']) await context.ops.releaseVolumes({ slots: [`${service}/0`] });
-  await expect(stack(['delete', '--force', '--purge']), 0, /Deleted its history/);
+  await expect(stack(['delete', '--yes', '--purge']), 0, /Deleted its history/);
 });
 
 test('a deletion that leaves the kept files warns, fails only with --purge, and can be repeated', async (t) => {
   const { context, deploy, stack } = await stackProject(t);
   await deploy(web());
   const offline = { ...context, openSecrets: () => Promise.reject(new PhotonError('api_unreachable', 'no controller runs')) };
-  const said = await expect(stack(['delete', '--force'], {}, offline), 0, /no controller runs. To retry: .* --force --purge/);
+  const said = await expect(stack(['delete', '--yes'], {}, offline), 0, /no controller runs. To retry: .* --yes --purge/);
   assert.doesNotMatch(said, /Deleted its history/);
-  await expect(stack(['delete', '--force', '--purge'], {}, offline), 1, /no controller runs/);
-  await expect(stack(['delete', '--force', '--purge']), 0);
+  await expect(stack(['delete', '--yes', '--purge'], {}, offline), 1, /no controller runs/);
+  await expect(stack(['delete', '--yes', '--purge']), 0);
   assert.deepEqual(await secretNames(context, 'shop'), []);
 });
 

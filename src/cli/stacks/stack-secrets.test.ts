@@ -111,7 +111,7 @@ test('only a file with variables or secrets needs a controller', async () => {
   assert.equal(await deploy(context, web('environment: {}')), 0);
   await assert.rejects(deploy(context, web('environment: { A: b }')), /variables and secrets .*: no controller with an API runs/);
   await deploy(online, web('environment: { A: b }'));
-  assert.equal(await ctl(context, 'stack', 'delete', 'shop', '--force'), 0);
+  assert.equal(await ctl(context, 'stack', 'delete', 'shop', '--yes'), 0);
   assert.match(context.printed.err, /photoncloud-ctl secret delete compose.env.shop-web --stack shop/);
 });
 
@@ -127,7 +127,7 @@ test("a deployment's secret stays while a rollback needs it, and a person's secr
   await deploy(context, web('environment: { A: b }'));
   assert.deepEqual(await secretNames(context, 'shop'), ['compose.env.shop-web', 'stack:deployments', 'token']);
   await record(context, 2);
-  await ctl(context, 'stack', 'delete', 'shop', '--force');
+  await ctl(context, 'stack', 'delete', 'shop', '--yes');
   assert.deepEqual(await secretNames(context, 'shop'), ['token']);
   assert.equal(String((await vaultOf(context).read({ scope: 'shop', name: 'token' }, undefined, 'anna')).value), 'mine');
 });
@@ -140,12 +140,12 @@ test('the passwords of deleted services stay as long as their data, and a note s
   await putAs(context, volumeKey, { service: 'shop-db', slot: '0', node_id: 'a', sources: ['data'], created_at: '2026-12-01T00:00:00Z' });
   assert.equal(await deploy(context, web('init: true'), '--prune'), 0);
   assert.deepEqual(await names(), ['compose.env.shop-db', 'stack:deployments']);
-  const printed = await printedBy(context, () => ctl(context, 'stack', 'delete', 'shop', '--force'));
+  const printed = await printedBy(context, () => ctl(context, 'stack', 'delete', 'shop', '--yes'));
   assert.match(printed, /passwords .* stay .*\n +photoncloud-ctl secret delete compose.env.shop-db --stack shop\n/);
   assert.equal(await ctl(context, 'secret', 'delete', 'compose.env.shop-db', '--stack', 'shop'), 0);
   await context.store.transact([], [{ type: 'delete', key: volumeKey }]);
   await deploy(context, web('environment: { A: b }, volumes: ["data:/data"]', 'volumes: { data: {} }'));
-  await ctl(context, 'stack', 'delete', 'shop', '--force');
+  await ctl(context, 'stack', 'delete', 'shop', '--yes');
   assert.deepEqual(await names(), ['compose.env.shop-web', 'stack:deployments']);
 });
 

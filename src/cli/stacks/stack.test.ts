@@ -157,7 +157,7 @@ test('a stack that was deleted and is deployed again runs its jobs again, althou
     await deploy(context, shop);
     assert.equal((await list(context, 'job-run', 'shop-setup')).length, runs);
     await endRun(context, 'succeeded');
-    await ctl(context, 'stack', 'delete', 'shop', '--force');
+    await ctl(context, 'stack', 'delete', 'shop', '--yes');
     await context.clock.advance(1000);
   }
 });
@@ -180,7 +180,7 @@ test('stacks that share a network may call each other, until one of them leaves 
   await deployAs('shop', 'services: { web: { image: a }, db: { image: a } }');
   assert.deepEqual(await between(), []);
   await deployAs('shop', joined);
-  await ctl(context, 'stack', 'delete', 'edge', '--force');
+  await ctl(context, 'stack', 'delete', 'edge', '--yes');
   assert.deepEqual(await between(), []);
 });
 
@@ -303,7 +303,7 @@ test('list and status show what the services of each stack wait for', async () =
   await assert.rejects(ctl(context, 'stack', 'status', 'shap'), /there is no stack shap in cluster demo; did you mean shop/);
 });
 
-test('delete needs --force, leaves other stacks alone, and says where the data is', async () => {
+test('delete needs --yes, leaves other stacks alone, and says where the data is', async () => {
   const context = await cluster({ output: 'json' });
   await deploy(context, shop);
   await deploy(context, 'services: { db: { image: db, expose: [1] } }', [], 'blog');
@@ -313,9 +313,9 @@ test('delete needs --force, leaves other stacks alone, and says where the data i
   await assert.rejects(ctl(context, 'stack', 'delete', 'shop'), /delete 3 services: shop-db, shop-setup, shop-web/);
   assert.equal((await names(context)).length, 4);
   context.printed.out = context.printed.err = '';
-  assert.equal(await ctl(context, 'stack', 'delete', 'shop', '--force'), 0);
+  assert.equal(await ctl(context, 'stack', 'delete', 'shop', '--yes'), 0);
   assert.deepEqual(await names(context), ['blog-db']);
-  assert.match(context.printed.err, /shop-db\/0 on node-1: shop_data\n.*\n {2}photoncloud-ctl volume delete shop_data --force\n/);
+  assert.match(context.printed.err, /shop-db\/0 on node-1: shop_data\n.*\n {2}photoncloud-ctl volume delete shop_data --yes\n/);
   assert.match(context.printed.err, /Do not delete what other services use too: shop_data on node-1 \(blog-db\/0\)/);
   const data = JSON.parse(context.printed.out) as { kind: string; action: string }[];
   assert.deepEqual(data.at(-1), { kind: 'volume', id: 'shop-db/0', action: 'kept', node_id: 'node-1', sources: ['shop_data'] });

@@ -7,9 +7,9 @@ import { parseDuration } from '#model/core/duration.ts';
 import { follow } from '#ops/core/stream.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
-import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';
+import { collect, defaultWait, waitFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { allowFlag, laterFlag } from '#cli/output/host-access.ts';
+import { allowFlag, laterFlag, withConfirmation } from '#cli/output/host-access.ts';
 import { withLocalDocker } from '#cli/images/local-docker.ts';
 import { printResult, printTable, progressContext } from '#cli/output/result.ts';
 import { printPublished, printStackEvent } from '#cli/output/stack.ts';
@@ -54,7 +54,7 @@ export function addStackCommands(program: Command, host: StackHost): void {
   stacks
     .command('hand-back <stack>')
     .description('delete a stack, and start the containers of Docker Compose that it has replaced; the data stays')
-    .option('--force', 'confirm it although the stack or the place of its data has changed since the takeover', false)
+    .option('--force', 'even if the stack or the place of its data has changed since the takeover', false)
     .run(async (context, stack, { force }) => {
       printResult(context, await context.ops.handBackStack({ stack, force }), () => undefined);
       return showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'returned' }), forEverMs);
@@ -69,12 +69,14 @@ export function addStackCommands(program: Command, host: StackHost): void {
   stacks
     .command('delete <stack>')
     .description('stop and delete the services of a stack; the data in their volumes stays')
-    .option('--force', 'confirm the deletion; without it, the command only shows what it would delete', false)
+    .addOption(yesFlag())
     .option('--purge', 'delete the history and the variables that have stayed with its data, after you have deleted that', false)
     .addOption(waitFlag())
-    .run(async (context, stack, { force, purge, wait }) => {
+    .run(async (context, stack, { purge, wait, yes }) => {
       const { terminal } = progressContext(context);
-      const records = await follow(context.ops.deleteStack({ stack, force, purge }), (event) => printStackEvent(terminal, event));
+      const records = await withConfirmation(terminal, yes, (confirm) =>
+        follow(context.ops.deleteStack({ stack, confirm, purge }), (event) => printStackEvent(terminal, event)),
+      );
       printResult(context, records, () => undefined);
       const deleted = records.filter((one) => one.action !== 'kept');
       return finishDeletion(context, deleted, wait);

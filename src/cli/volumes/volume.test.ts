@@ -52,11 +52,28 @@ test('show names the services, the data and the creator', async () => {
   await assert.rejects(ctl(context, 'volume', 'show', 'nothing'), { code: 'not_found' });
 });
 
-test('delete needs --force, and names what it deleted', async () => {
+test('delete needs --yes, and names what it deleted', async () => {
   const context = await cluster();
-  await assert.rejects(ctl(context, 'volume', 'delete', 'old'), { code: 'unsupported' });
-  await assert.rejects(ctl(context, 'volume', 'delete', 'old', '--force', '--node', 'n1'), { code: 'not_found' });
-  assert.equal(await ctl(context, 'volume', 'delete', 'old', '--force'), 0);
+  await assert.rejects(ctl(context, 'volume', 'delete', 'old'), { code: 'unconfirmed' });
+  await assert.rejects(ctl(context, 'volume', 'delete', 'old', '--yes', '--node', 'n1'), { code: 'not_found' });
+  assert.equal(await ctl(context, 'volume', 'delete', 'old', '--yes'), 0);
+  assert.equal(context.printed.out, 'volume old on n2 deleted\n');
+});
+
+test('at a terminal, delete says what it deletes, and deletes only after a yes', async () => {
+  const context = await cluster();
+  const questions: string[] = [];
+  const answering = (answer: string) => {
+    const ask = (question: string): Promise<string> => {
+      questions.push(question);
+      return Promise.resolve(answer);
+    };
+    return ctl({ ...context, terminal: { ...context.terminal, ask } }, 'volume', 'delete', 'old');
+  };
+  await assert.rejects(answering(''), { code: 'unconfirmed', message: 'nothing was changed' });
+  assert.equal(await answering('y'), 0);
+  assert.equal(questions.length, 2);
+  assert.match(questions[0] ?? '', /^volume old: this .*deletes 2 KiB on n2.*\nContinue\? \[y\/N\] $/);
   assert.equal(context.printed.out, 'volume old on n2 deleted\n');
 });
 
@@ -64,7 +81,7 @@ test('a deletion that takes long says what it waits for', async (t) => {
   const context = testContext();
   const agents = await putVolumes(context);
   t.mock.method(agents, 'deleteVolume', () => context.clock.advance(5000));
-  assert.equal(await ctl({ ...context, openAgents: agents.openAgents }, 'volume', 'delete', 'old', '--force'), 0);
+  assert.equal(await ctl({ ...context, openAgents: agents.openAgents }, 'volume', 'delete', 'old', '--yes'), 0);
   assert.match(context.printed.err, /^waiting for the nodes/);
 });
 

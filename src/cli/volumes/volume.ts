@@ -6,9 +6,11 @@ import { exitCodes } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { VolumeEvent } from '#ops/volumes/read.ts';
 import type { VolumeRow } from '#plan/explain/usage/volume-rows.ts';
+import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
+import { withConfirmation } from '#cli/output/host-access.ts';
 import { printResult, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
@@ -62,11 +64,13 @@ export function addVolumeCommands(program: Command): void {
     .command('delete <name>')
     .description('delete a volume with its data; refused while a service uses it')
     .option('--node <node>', 'only on this node')
-    .option('--force', 'confirm that the data is deleted for good', false)
-    .run(async (context, name, { force, node }) => {
-      // Agents report no progress of a deletion.
-      const notice = context.clock.after(5000, () => context.terminal.err('waiting for the nodes; a large volume takes minutes\n'));
-      const deleting = context.ops.deleteVolume({ name, node, force }).finally(() => notice.cancel());
+    .addOption(yesFlag())
+    .run(async (context, name, { node, yes }) => {
+      const deleting = withConfirmation(context.terminal, yes, (confirm) => {
+        // Agents report no progress of a deletion.
+        const notice = context.clock.after(5000, () => context.terminal.err('waiting for the nodes; a large volume takes minutes\n'));
+        return context.ops.deleteVolume({ name, node, confirm }).finally(() => notice.cancel());
+      });
       printResult(context, await deleting, (deleted) => {
         for (const { node_id: id } of deleted) context.terminal.out(`volume ${name} on ${id} deleted\n`);
       });

@@ -10,6 +10,7 @@ const catalogue = {
   invalid_config: 'invalid',
   too_large: 'invalid',
   unsupported: 'invalid',
+  unconfirmed: 'invalid',
   not_found: 'terminal',
   already_exists: 'conflict',
   conflict: 'conflict',

@@ -306,7 +306,7 @@ test('a server is deleted only with all its consumers, or by force', async () =>
   const remove = (ids: string[], force = false) => ops.deleteRecords(context, { kind: 'service', ids, force });
   await assertRefused(context, () => remove([server, 'one']), /in use by two;/);
   await remove([server], true);
-  const removeShop = (view = {}) => collect(ops.deleteStack({ ...context, ...view }, { stack: 'shop', force: true }));
+  const removeShop = (view = {}) => collect(ops.deleteStack({ ...context, ...view }, { stack: 'shop', confirm: true }));
   await assertRefused(context, removeShop, /in use by guest;/);
   await remove(['guest']);
   await assertRefused(context, () => removeShop({ stacks: ['shop'] }), /outside your stacks/);
@@ -370,8 +370,8 @@ test('the variables of a deleted stack stay with its database on a shared server
   const context = await start();
   await collect(ops.setStackVariables({ ...context, openAgents: () => assert.fail() }, { stack: 'shop', setVariables: { KEY: 'a' } }));
   await deployShop(context, { web: unnamed });
-  await collect(ops.deleteStack(context, { stack: 'shop', force: true }));
-  await assert.rejects(collect(ops.deleteStack(context, { stack: 'shop', force: true, purge: true })), /passwords of its data/);
+  await collect(ops.deleteStack(context, { stack: 'shop', confirm: true }));
+  await assert.rejects(collect(ops.deleteStack(context, { stack: 'shop', confirm: true, purge: true })), /passwords of its data/);
   assert.deepEqual((await ops.readStackVariables(context, { stack: 'shop' })).values, { KEY: 'a' });
 });
 
@@ -380,7 +380,7 @@ test('a new compose service gets a warning only if its stack has an unused datab
   const deploy = async (apps: Record<string, object[]>) => JSON.stringify(await deployShop(context, apps));
   await deploy({ web: unnamed });
   assert.doesNotMatch(await deploy({ site: named('web'), blog: unnamed }), /empty database/);
-  await collect(ops.deleteStack(context, { stack: 'shop', force: true }));
+  await collect(ops.deleteStack(context, { stack: 'shop', confirm: true }));
   assert.match(await deploy({ site: unnamed, blog: unnamed }), /shop-site gets a new, empty database.* app_shop_web stays/);
   assert.doesNotMatch(await deploy({ site: unnamed, blog: unnamed }), /empty database/);
 });

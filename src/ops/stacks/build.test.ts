@@ -58,7 +58,7 @@ test('before a deployment a second node has the built image, for its stack only,
 
   const log = async () => (await collect(buildLog(context, { stack: 'shop' }))).events.map(({ text }) => text);
   assert.deepEqual(await log(), [`building app from commit ${commit}`]);
-  await settle(context, collect(deleteStack(context, { stack: 'shop', force: true })));
+  await settle(context, collect(deleteStack(context, { stack: 'shop', confirm: true })));
   await assert.rejects(log(), { code: 'not_found' });
 });
 

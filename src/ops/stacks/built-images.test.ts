@@ -115,6 +115,6 @@ test('each service with the name of a built image runs its id, with its volumes;
 test('the deletion of a stack says that its next deployment needs --build', async () => {
   const { context, deploy } = await clusterOf({ n1: {} });
   await deploy('', { app: own });
-  const { events } = await collect(deleteStack(context, { stack: 'shop', force: true }));
+  const { events } = await collect(deleteStack(context, { stack: 'shop', confirm: true }));
   assert.deepEqual(events.at(-1), { type: 'note', message: 'To deploy the stack again, add --build if its files build app' });
 });

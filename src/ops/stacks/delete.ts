@@ -33,19 +33,19 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
 }
 
 /**
- * Deletes a stack, and keeps its data. Returns the deleted records, then the data that stays. Throws `not_found`, and without `force` an
- * `invalid_argument` that lists the services. `purge`: also deletes what an earlier deletion has kept with the data; it throws
+ * Deletes a stack, and keeps its data. Returns the deleted records, then the data that stays. Throws `not_found`, and without `confirm` an
+ * `unconfirmed` that lists the services. `purge`: also deletes what an earlier deletion has kept with the data; it throws
  * `invalid_argument` while there is data.
  * @role deployer for stacks, changes
  */
 export async function* deleteStack(
   context: SecretsContext | (SecretsContext & AgentsContext),
-  { force, purge = false, stack }: { stack: string; force?: boolean; purge?: boolean },
+  { confirm, purge = false, stack }: { stack: string; confirm?: boolean; purge?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
   const isLeft = purge && ((await readOne(context, 'stack', [stack])) ?? (await secretNames(context, stack)).some(isOfRecord(stack)));
   const { policies, services } = yield* (isLeft ? readStack : findStack)(context, stack);
   const names = services.map((one) => keyIdsOf(one)[0] ?? '');
-  // Even with `force`: it confirms only the deletion of this stack.
+  // Even with `confirm`: it covers only the deletion of this stack.
   await refuseServerInUse(context, names);
   const record = await readRecord(context, 'stack', [stack]);
   const data = [...describeKept(stack, await readKeptData(context, stack, services)), ...(await describeDatabases(context, stack))];
@@ -56,12 +56,12 @@ export async function* deleteStack(
       where: `stack ${stack}`,
       next: `If you no longer need that data, first delete it. ${data.join('. ')}`,
     });
-  if (force !== true) {
+  if (confirm !== true) {
     const ofServices = names.length > 0 ? [`stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`] : [];
     const ofRecord = purge || (record && !hasData) ? [`delete ${history}`] : [];
-    throw new PhotonError('invalid_argument', `this would ${[...ofServices, ...ofRecord].join('; and ') || 'delete the stack'}`, {
+    throw new PhotonError('unconfirmed', `this would ${[...ofServices, ...ofRecord].join('; and ') || 'delete the stack'}`, {
       where: `stack ${stack}`,
-      next: 'To delete them, add --force. The data in their volumes stays, and with it the passwords of their compose file',
+      next: 'To delete them, add --yes. The data in their volumes stays, and with it the passwords of their compose file',
     });
   }
   if (record) refuseOthers(context, record, undefined);
@@ -98,19 +98,19 @@ export async function* deleteStack(
 }
 
 const isOfRecord = (stack: string) => (name: string) => [variablesSecret, deploymentsSecret].some((of) => of(stack).name === name);
-const purgeCommand = (stack: string): string => `photoncloud-ctl stack delete ${stack} --force --purge`;
+const purgeCommand = (stack: string): string => `photoncloud-ctl stack delete ${stack} --yes --purge`;
 
 /** Says for each service and slot with data how to delete it. */
 function describeKept(stack: string, { services, slots }: KeptData): string[] {
   const ofSlots = slots.map(({ service, slot, sources = [] }) => {
     const own = sources.filter((source) => stackInName(source) === stack);
-    const commands = own.map((name) => `photoncloud-ctl volume delete ${name} --force`);
+    const commands = own.map((name) => `photoncloud-ctl volume delete ${name} --yes`);
     // The cluster deletes no directory of a machine, and other volumes may have other users.
     if (own.length === 0 || own.length < sources.length)
       commands.push(`delete its files on the node yourself; as an operator: ${releaseVolumeCommand(`${service}/${slot}`)}`);
     return `For ${service}/${slot} (${sources.join(', ') || 'invalid'}): ${commands.join('; ')}`;
   });
-  return [...(services.length > 0 ? [`For ${services.join(', ')}: photoncloud-ctl stack delete ${stack} --force`] : []), ...ofSlots];
+  return [...(services.length > 0 ? [`For ${services.join(', ')}: photoncloud-ctl stack delete ${stack} --yes`] : []), ...ofSlots];
 }
 
 /** Says for each database that the stack has or may have on a shared server how to delete it. */
@@ -165,6 +165,6 @@ function describeData(volumes: readonly Volume[], services: readonly Service[]):
     'Its data stays, and is used if you deploy the stack again:',
     ...places,
     ...(names.length > 0 ? ['To delete volumes with their data, when their services have ended:'] : []),
-    ...names.map((name) => `  photoncloud-ctl volume delete ${name} --force`),
+    ...names.map((name) => `  photoncloud-ctl volume delete ${name} --yes`),
   ];
 }

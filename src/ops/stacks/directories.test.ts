@@ -70,7 +70,7 @@ async function cluster(usual: string, keys = '') {
     const record = { service: 'shop-web', slot: '0', node_id: node, sources: [source], origins: { [origin]: source }, created_at: at };
     await putAs(context, keyOf('demo', 'volume', 'shop-web', '0'), record);
   };
-  return { agents, context, deploy, placeOn, remove: () => collect(deleteStack(context, { stack: 'shop', force: true })) };
+  return { agents, context, deploy, placeOn, remove: () => collect(deleteStack(context, { stack: 'shop', confirm: true })) };
 }
 
 test('on a node, a directory stays beside the compose file, also for deployments from elsewhere and after the stack was deleted', async () => {

@@ -49,7 +49,7 @@ async function cluster(volumes: string[], found: Record<string, ForeignData[]>, 
     return putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), { ...record, ...(origin && { origins: { [origin]: source } }) });
   };
   const release = () => context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'volume', 'shop-db', '0') }]);
-  return { agents, deploy, placeOnB, release, remove: () => collect(deleteStack(context, { stack: 'shop', force: true })) };
+  return { agents, deploy, placeOnB, release, remove: () => collect(deleteStack(context, { stack: 'shop', confirm: true })) };
 }
 
 const kinds = { shop_data: ['data:/data'], '/srv/media': ['/srv/media:/data'], '/srv/shop/pg': ['./pg:/data'], [anonymous]: [] };

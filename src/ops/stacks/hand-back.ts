@@ -45,7 +45,7 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
   const cutOff = all.find(
     ({ id, lacks_network: network }) => network !== undefined && containers.some((one) => one.id === id && one.is_running),
   );
-  const leave = takeover.phase === 'running' ? `stack delete ${stack} --force --wait` : `delete takeover ${stack} --force`;
+  const leave = takeover.phase === 'running' ? `stack delete ${stack} --yes --wait` : `delete takeover ${stack} --force`;
   const byHand = `To return by hand, run photoncloud-ctl ${leave}. Then run docker compose up --detach --force-recreate`;
   if (missing.length > 0)
     throw refusal(

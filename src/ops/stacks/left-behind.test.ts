@@ -52,7 +52,7 @@ async function cluster(copy: string, db: object = { image: 'pg:17' }, written = 
   };
   await deploy({ db });
   await runOn(written);
-  return { deploy, runOn, remove: () => collect(deleteStack(context, { stack: 'shop', force: true })) };
+  return { deploy, runOn, remove: () => collect(deleteStack(context, { stack: 'shop', confirm: true })) };
 }
 
 const changes = {

@@ -188,7 +188,7 @@ test('after stack delete, only the same stack takes the containers again, and ke
   await deploy({ takeOver });
   const { containers } = await takeover();
   await finish();
-  await collect(deleteStack(context, { stack: 'shop', force: true }));
+  await collect(deleteStack(context, { stack: 'shop', confirm: true }));
   await assert.rejects(handBackStack(context, { stack: 'shop' }), { message: /the stack was deleted/ });
   await assert.rejects(deploy({ takeOver, stack: 'other' }), { next: /stack hand-back shop/ });
   await deploy({ takeOver });

@@ -15,14 +15,14 @@ async function cluster() {
 
 test('delete refuses a volume in use, a directory, a volume of another program, a silent node, and a missing confirmation', async () => {
   const { agents, context } = await cluster();
-  for (const [name, force, message] of [
+  for (const [name, confirm, message] of [
     ['db-data', true, /^backup, db use it$/],
     ['/srv/app', true, /directory of the machine, which PhotonCloud never deletes/],
     ['legacy', true, /PhotonCloud did not create it/],
     ['mails', true, /^nothing was deleted, because the node can't be asked: no answer$/],
     ['old', false, /^this deletes 2 KiB on n2 for good$/],
   ] as const)
-    await assert.rejects(deleteVolume(context, { name, force }), { code: 'unsupported', message });
+    await assert.rejects(deleteVolume(context, { name, confirm }), { code: confirm ? 'unsupported' : 'unconfirmed', message });
   assert.deepEqual(agents.deleted, []);
   assert.ok((await context.store.get(keyOf('demo', 'volume', 'mail', '0'))).kv);
 });
@@ -31,8 +31,8 @@ test('a volume that only a silent node may have is unknown, not absent', async (
   const { context } = await cluster();
   const unknown = { code: 'api_unreachable', message: /^could not ask n3 for the volume / };
   await assert.rejects(collect(showVolume(context, { name: 'other' })), unknown);
-  await assert.rejects(deleteVolume(context, { name: 'other', force: true }), unknown);
-  await assert.rejects(deleteVolume(context, { name: 'old', node: 'n3', force: true }), unknown);
+  await assert.rejects(deleteVolume(context, { name: 'other', confirm: true }), unknown);
+  await assert.rejects(deleteVolume(context, { name: 'old', node: 'n3', confirm: true }), unknown);
 });
 
 test('delete removes the data, then the volume from the records, with an audit record; it can be repeated', async () => {
@@ -41,7 +41,7 @@ test('delete removes the data, then the volume from the records, with an audit r
     const { kv } = await context.store.get(keyOf('demo', 'volume', 'app', '0'));
     return kv && (JSON.parse(kv.value) as Volume).sources;
   };
-  assert.deepEqual(await deleteVolume(context, { name: 'old', force: true }), [{ volume: 'old', node_id: 'n2', action: 'deleted' }]);
+  assert.deepEqual(await deleteVolume(context, { name: 'old', confirm: true }), [{ volume: 'old', node_id: 'n2', action: 'deleted' }]);
   assert.deepEqual([agents.deleted, await sources()], [['old on n2'], ['/srv/app']]);
   const { kvs } = await context.store.list(prefixOf('demo', 'audit-record'));
   assert.deepEqual(
@@ -56,7 +56,7 @@ test('delete removes the data, then the volume from the records, with an audit r
     sources: ['gone'],
     created_at: measured_at,
   });
-  assert.deepEqual(await deleteVolume(context, { name: 'gone', force: true }), [{ volume: 'gone', node_id: 'n2', action: 'deleted' }]);
+  assert.deepEqual(await deleteVolume(context, { name: 'gone', confirm: true }), [{ volume: 'gone', node_id: 'n2', action: 'deleted' }]);
   assert.equal(await sources(), undefined);
 });
 
@@ -69,7 +69,7 @@ test('delete refuses while a service with `local: false` uses the volume, or whi
   ] as const) {
     const { agents, context } = await cluster();
     await putAs(context, keyOf('demo', 'service', 'films'), record);
-    await assert.rejects(deleteVolume(context, { name: 'old', force: true }), { code: 'unsupported', message });
+    await assert.rejects(deleteVolume(context, { name: 'old', confirm: true }), { code: 'unsupported', message });
     assert.deepEqual(agents.deleted, []);
   }
 });
@@ -82,7 +82,7 @@ test('delete refuses a service that was applied while the agents answered', asyn
     await putAs(context, keyOf('demo', 'service', 'late'), { name: 'late', protocol: 'tcp', ports: { tcp: 1 }, run });
     return volumes(node);
   };
-  await assert.rejects(deleteVolume(context, { name: 'old', force: true }), { code: 'unsupported', message: /^late uses it$/ });
+  await assert.rejects(deleteVolume(context, { name: 'old', confirm: true }), { code: 'unsupported', message: /^late uses it$/ });
   assert.deepEqual(agents.deleted, []);
 });
 
@@ -103,7 +103,7 @@ test('delete refuses while a rollout may return to a revision that uses the volu
     revision,
     rollout,
   });
-  await assert.rejects(deleteVolume(context, { name: 'old', force: true }), { code: 'unsupported', message: /^db uses it$/ });
+  await assert.rejects(deleteVolume(context, { name: 'old', confirm: true }), { code: 'unsupported', message: /^db uses it$/ });
   assert.deepEqual(agents.deleted, []);
 });
 
@@ -114,7 +114,7 @@ test('delete refuses the volume of another node on the same machine while a serv
   // The agent of n2 has created it first.
   agents.nodes['n1'] = { volumes: [{ source: 'db-data', is_own: false }] };
   agents.nodes['n2'] = { volumes: [{ source: 'db-data', is_own: true }] };
-  await assert.rejects(deleteVolume(context, { name: 'db-data', force: true, node: 'n2' }), {
+  await assert.rejects(deleteVolume(context, { name: 'db-data', confirm: true, node: 'n2' }), {
     code: 'unsupported',
     message: /^db uses it$/,
   });

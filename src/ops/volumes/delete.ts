@@ -23,7 +23,7 @@ export interface DeleteVolumeInput {
   /** Only on this node. */
   node?: string | undefined;
   /** Confirms that the data is deleted for good. Without it, the error says how much data that is. */
-  force?: boolean | undefined;
+  confirm?: boolean | undefined;
 }
 
 /** One copy of a volume that was deleted. */
@@ -34,8 +34,8 @@ export interface DeletedVolume {
 }
 
 /**
- * Deletes the data of a volume. Throws `not_found`; `unsupported` with the reason if it refuses, and then nothing is deleted; `conflict` if
- * a container uses the volume or a record has changed meanwhile; and the errors of `Agents`.
+ * Deletes the data of a volume. Throws `not_found`; `unsupported` with the reason if it refuses, and then nothing is deleted;
+ * `unconfirmed` without `confirm`; `conflict` if a container uses the volume or a record has changed meanwhile; and the errors of `Agents`.
  * @role operator for stacks, changes
  */
 export async function deleteVolume(context: AgentsContext, input: DeleteVolumeInput): Promise<DeletedVolume[]> {
@@ -45,7 +45,7 @@ export async function deleteVolume(context: AgentsContext, input: DeleteVolumeIn
   return withAgents(context, (agents) => deleteThrough(context, agents, input));
 }
 
-async function deleteThrough(context: OpContext, agents: Agents, { force, name, node }: DeleteVolumeInput): Promise<DeletedVolume[]> {
+async function deleteThrough(context: OpContext, agents: Agents, { confirm, name, node }: DeleteVolumeInput): Promise<DeletedVolume[]> {
   const found = await readVolumes(context, agents);
   const named = rowsNamed(found, name);
   const rows = named.filter((row) => node === undefined || row.node_id === node);
@@ -66,13 +66,13 @@ async function deleteThrough(context: OpContext, agents: Agents, { force, name, 
     );
   for (const row of named) if (machines.has(machineOf(found.tables, row.node_id))) refuseUsed(row, found);
   for (const row of rows) refuse(row, found);
-  if (force !== true) {
+  if (confirm !== true) {
     const what = rows.map((row) => `${row.size_bytes === undefined ? 'its data' : bytesText(row.size_bytes)} on ${row.node_id}`).join(', ');
     const only = node === undefined ? '' : ` --node ${node}`;
     const unique = rows.some(({ mark }) => mark === 'diverged') ? ', with writes that no other copy or backup may have' : '';
-    throw new PhotonError('unsupported', `this deletes ${what} for good${unique}`, {
+    throw new PhotonError('unconfirmed', `this deletes ${what} for good${unique}`, {
       where: `volume ${name}`,
-      next: `To confirm: photoncloud-ctl volume delete ${name}${only} --force`,
+      next: `To confirm: photoncloud-ctl volume delete ${name}${only} --yes`,
     });
   }
   for (const row of rows) {

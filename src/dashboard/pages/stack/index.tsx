@@ -86,10 +86,10 @@ function StackActions({ stack, services }: { stack: string; services: readonly S
         look="danger"
         title={`Delete ${stack}`}
         operation="deleteStack"
-        input={{ stack, force: true }}
+        input={{ stack, confirm: true }}
         stack={stack}
         changes={services.map((one) => ({ subject: `service/${one.service}`, action: 'delete' }))}
-        command={ctl('stack', 'delete', stack, '--force')}
+        command={ctl('stack', 'delete', stack, '--yes')}
         onDone={() => navigate('/')}
       >
         <p className="muted">

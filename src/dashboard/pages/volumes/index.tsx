@@ -73,9 +73,9 @@ function Delete({ volume: name, node_id: node, size_bytes: size }: Volume) {
       look="danger"
       title={`Delete the volume ${name}`}
       operation="deleteVolume"
-      input={{ name, node, force: true }}
+      input={{ name, node, confirm: true }}
       changes={[{ subject: `volume ${name}`, action: 'delete', notes: [loss] }]}
-      command={ctl('volume', 'delete', name, '--node', node, '--force')}
+      command={ctl('volume', 'delete', name, '--node', node, '--yes')}
     />
   );
 }

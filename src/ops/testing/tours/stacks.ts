@@ -57,7 +57,7 @@ export const tour: Tour = async (ops, cluster) => {
   await collect(ops.changeService(context, { service: 'shop-db', domains: { 'db.example.org': { port: 80 } }, dryRun: true }));
   const resolveHost = () => Promise.resolve([]);
   assert.equal((await ops.checkDomain({ ...context, resolveHost }, { host: 'db.example.org' })).state, 'unknown');
-  assert.equal((await collect(ops.deleteStack(context, { stack, force: true }))).result[0]?.action, 'deleted');
+  assert.equal((await collect(ops.deleteStack(context, { stack, confirm: true }))).result[0]?.action, 'deleted');
   assert.deepEqual(await ops.listStacks(context), []);
 
   const takeover = { stack, node_id: 'a', project: stack, containers: [], services: {}, timeout_s: 300, since: '2026-12-01T00:00:00Z' };

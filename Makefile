@@ -42,7 +42,7 @@ package: build ## Build a .deb, an .rpm and a tarball for amd64 and arm64 in dis
 	@e2e/setup.sh package
 	node src/package/main.ts
 
-check: $(validators) ## Check types, lint and import rules, format, dead code, generated files and words
+check: $(validators) ## Check types, lint and import rules, format, dead code, generated files, words and links
 	tsc --checkers 2
 	tsc --checkers 1 -p src/dashboard
 	oxlint -c .oxlintrc.json --type-aware --deny-warnings
@@ -51,6 +51,7 @@ check: $(validators) ## Check types, lint and import rules, format, dead code, g
 	node schemas/generators/generate.ts --check
 	node schemas/generators/etcd-messages.ts --check
 	node .ci/words.ts
+	node .ci/links.ts
 	node .ci/drivers.ts
 	node .ci/folders.ts
 	node schemas/generators/docs.ts --check

@@ -63,7 +63,7 @@ const region = (name: string) => page.getByRole('region', { name, exact: true })
 test('the overview leads from a crash of last night to its cause and logs, without routine events or internal jobs', async () => {
   await region('Recent changes').getByText('deployment 4 by anna').waitFor();
   await region('Services').getByRole('link', { name: 'shop-api' }).waitFor();
-  assert.doesNotMatch(await page.getByRole('main').innerText(), /Caddy does not answer|shop-create-db/);
+  assert.doesNotMatch(await page.getByRole('main').innerText(), /Caddy does not answer|caddy_unreachable|shop-create-db/);
   await region('Recent changes').getByRole('link', { name: 'shop-api' }).click();
   await region('Recent crashes').getByRole('link', { name: 'All events' }).click();
   await region('Past problems').getByText('exited with code 139 (SIGSEGV)').waitFor();

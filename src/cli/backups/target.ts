@@ -7,10 +7,11 @@ import { printTable, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 const coverage = [
-  'Named volumes of services are backed up daily, unless the cluster or the service has other backup settings.',
-  'By default, bind mounts, network file systems and volumes of jobs are not.',
+  'By default, the controller schedules a daily backup of the named volumes of services; backup.schedule changes that.',
+  'It schedules none for bind mounts, network file systems and volumes of jobs.',
   'To see the last backup of each volume: photoncloud-ctl volume list',
-  'To see why a volume has none: photoncloud-ctl volume show NAME',
+  'To see why a volume has no schedule: photoncloud-ctl volume show NAME',
+  'To see backups that fail: photoncloud-ctl status',
 ].join('\n');
 const staysOnNode =
   '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';

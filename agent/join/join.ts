@@ -154,7 +154,7 @@ async function refuseIgnoredFlags(config: AgentConfig, interfaces: JoinInterface
   const found = await Promise.any(apis.map((api) => findRoot(api, [fingerprint], askMs))).catch(() => undefined);
   if ((found?.clusterId ?? clusterId) !== clusterId)
     throw new PhotonError('invalid_argument', `this machine is ${nameOf(config)}, and can't also join the cluster ${found?.clusterId}`, {
-      next: 'First remove it from its cluster: docs/guides/drain.md#remove-a-machine-for-good',
+      next: 'First remove it from its cluster: docs/guides/remove-machine.md',
     });
   if (ip === undefined) return;
   const saved = await readWireguardState(interfaces.files, pathsOf(config.data_dir));

@@ -72,7 +72,7 @@ test('after a restore, a stack waits for the node with its data, and the advice 
   await deploy('blog', services, '--wait=300s');
   for (const name of names) await inside(second, name, 'echo row >/www/table');
 
-  // As docs/guides/cluster-backup.md says. The second agent reports only after the next deployment.
+  // As docs/guides/disaster-recovery.md says. The second agent reports only after the next deployment.
   await second.must('systemctl stop photoncloud-agent');
   await first.must(`systemctl stop photoncloud-controller photoncloud-chainfire
     find /var/lib/photoncloud-store -mindepth 1 -maxdepth 1 ! -name tls -exec rm -r {} +; systemctl start photoncloud-chainfire`);

@@ -1,4 +1,4 @@
-// docs/guides/cluster-backup.md on booted machines: backups, the loss of the first machine, its restore at another address, and one more change of address.
+// docs/guides/disaster-recovery.md on booted machines: backups, the loss of the first machine, its restore at another address, and one more change of address.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

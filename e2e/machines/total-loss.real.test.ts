@@ -1,4 +1,4 @@
-// docs/guides/cluster-backup.md on booted machines: all machines are lost, and one command restores everything from S3 and the recovery key.
+// docs/guides/disaster-recovery.md on booted machines: all machines are lost, and one command restores everything from S3 and the recovery key.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { generateX25519Identity } from 'age-encryption';

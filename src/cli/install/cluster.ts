@@ -91,5 +91,5 @@ function printReconnected(context: DirectContext, { ip, isRestore, result, stepB
 
 const frozenText = (risks: readonly string[]): string => `
 The cluster stays frozen, and its apps continue:
-${risks.map((risk) => `  ${risk}\n`).join('')}Apply again what you want to keep (docs/guides/cluster-backup.md). Then, to stop the rest: photoncloud-ctl cluster confirm-restore
+${risks.map((risk) => `  ${risk}\n`).join('')}Apply again what you want to keep (docs/guides/disaster-recovery.md). Then, to stop the rest: photoncloud-ctl cluster confirm-restore
 `;

@@ -183,7 +183,7 @@ export const networkReasons = {
     { services: 'texts', range: 'text?' },
     ({ range, services }) =>
       `the containers of ${listed(services)} are not routed to other nodes: ${range === undefined ? 'the node uses no range' : `their bridges are outside the node's range, ${range}`}`,
-    "remove docker.network_pool from the agent's configuration, or give the cluster a free and larger container_range. A bridge moves once its service has left the node; see docs/guides/sites.md#ranges-of-containers",
+    "remove docker.network_pool from the agent's configuration, or give the cluster a free and larger container_range. A bridge moves once its service has left the node; see docs/guides/sites.md#address-ranges-of-containers",
   ),
   range_in_use: row(
     { nodes: 'texts' },

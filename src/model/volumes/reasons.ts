@@ -109,7 +109,7 @@ export const volumeReasons = {
     { warnings: 'texts' },
     ({ warnings }) => `its health check warns: ${warnings.join('; ')}`,
     ({ service }) =>
-      `change that in the app; for PostgreSQL, see docs/guides/high-availability.md. For the instances: photoncloud-ctl why ${service}`,
+      `change that in the app; for PostgreSQL, see docs/guides/postgres-failover.md. For the instances: photoncloud-ctl why ${service}`,
   ),
   member_rebuilt: fact({}, () => 'a member starts empty, and clones the primary'),
   // Copies.

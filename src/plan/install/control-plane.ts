@@ -37,7 +37,7 @@ function requireQuorum(members: readonly Member[]): void {
   if (toleranceOf(members) < 0)
     throw refusal(
       'the store has no quorum',
-      'Start its lost machines. If they are lost for good, restore a backup: docs/guides/cluster-backup.md',
+      'Start its lost machines. If they are lost for good, restore a backup: docs/guides/disaster-recovery.md',
     );
 }
 

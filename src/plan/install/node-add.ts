@@ -82,7 +82,7 @@ export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: st
   if (!installed) return;
   if (installed.nodeId !== nodeId)
     throw new PhotonError('invalid_argument', `it is node/${installed.nodeId} already, and would not become node/${nodeId}`, {
-      next: `Use --node ${installed.nodeId}. For another id, first remove the node: docs/guides/drain.md#remove-a-machine-for-good`,
+      next: `Use --node ${installed.nodeId}. For another id, first remove the node: docs/guides/remove-machine.md`,
     });
   if (named !== undefined && ![named, ''].includes(installed.releaseId))
     throw new PhotonError(

@@ -34,7 +34,7 @@ export async function listMembers(options: StoreOptions): Promise<Member[]> {
     if (asPhotonError(thrown).class !== 'retryable' || options.endpoints.length < 2) throw thrown;
     throw new PhotonError('store_unreachable', 'no member of the store answers; one that has just started waits until most members run', {
       where: options.endpoints.map(hostOf).join(', '),
-      next: 'Start most of these machines. If they are lost for good, see docs/guides/high-availability.md',
+      next: 'Start most of these machines. If they are lost for good, see docs/guides/disaster-recovery.md',
       cause: thrown,
     });
   });

@@ -56,6 +56,9 @@ async function apply(cluster: Cluster, ...documents: object[]): Promise<string[]
   return notesOf(await withConsent((consent) => ops.applyDocuments(cluster, { sources, ...consent })));
 }
 
+/** Each file with a job or with `post_start` gets a note on how that runs. */
+const unavoidableNote = /: (the job: other services wait|post_start: )/;
+
 /** Returns the warnings of `stack deploy`. `text`: that of the only file, if it is not on the disk. */
 async function deploy(cluster: Cluster, stack: string, paths: readonly string[], text?: string): Promise<string[]> {
   const request = { names: paths.map((path) => basename(path)), directory: dirname(paths[0] ?? ''), env_files: [], profiles: [] };
@@ -70,7 +73,7 @@ async function deploy(cluster: Cluster, stack: string, paths: readonly string[],
     if (event.type === 'finding') return describeFinding(event);
     return event.type === 'warning' ? event.message : [];
   });
-  return [...messages, ...notesOf(result)];
+  return [...messages.filter((message) => !unavoidableNote.test(message)), ...notesOf(result)];
 }
 
 for (const file of globSync('examples/**/compose.yaml', { cwd: root }))

@@ -136,8 +136,7 @@ for (const [name, page] of Object.entries(pages)) {
 
 function needsOf(driver: DriverName): string {
   const { fields, hasImage, isModule } = abilitiesOf({ driver });
-  if (isModule)
-    return `${driver} runs only [jobs without a network](../guides/jobs.md#run-a-webassembly-module), and needs a command and a digest`;
+  if (isModule) return `${driver} runs only [jobs without a network](../guides/webassembly.md), and needs a command and a digest`;
   const refused = driverFields.filter((field) => !fields.includes(field)).map((field) => `\`${field}\``);
   return `${driver} needs ${hasImage ? 'an image' : 'a command'}${refused.length > 0 ? ` and allows none of ${refused.join(', ')}` : ''}`;
 }

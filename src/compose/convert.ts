@@ -205,7 +205,7 @@ const withoutSubnet =
 /** Reports the options of top-level networks and volumes that are ignored. */
 function reportTopLevel(model: Part, report: Report): void {
   const why: Readonly<Record<string, string>> = {
-    networks: 'services call each other through the mesh, and reach other networks like their machine; see policies in docs/guides/mesh.md',
+    networks: 'services call each other through the mesh, and reach other networks like their machine; see docs/guides/network-policies.md',
     volumes: 'to use it, create the volume on the machine before the app starts: docker volume create',
   };
   for (const [section, reason] of Object.entries(why))

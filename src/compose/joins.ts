@@ -73,7 +73,7 @@ export const networkMode: Rule = (part, scope) => {
       'note',
       part,
       'network_mode',
-      "to call other services, exclude the cluster's service_range from a VPN; see docs/guides/compose.md",
+      "to call other services, exclude the cluster's service_range from a VPN; see docs/guides/docker-networks.md",
     );
   for (const key of piece.run ? ofOwnNetwork : []) {
     const given = scope.keys.get(key);

@@ -1,4 +1,4 @@
-// The files in cases/ run under Docker Compose and as a stack. What their containers report differs only as docs/guides/compose.md says.
+// The files in cases/ run under Docker Compose and as a stack. What their containers report differs only as docs/reference/compose.md says.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts'
 import { addProgramsImage, busyboxImage, compile, machineProgramsImage } from '#e2e/machines/images.ts';
 import { hasControllers } from '#e2e/machines/systems.ts';
 
-/** By the first column of the table in docs/guides/compose.md: the facts that differ, as `SERVICE: FACT`. */
+/** By the first column of the table in docs/reference/compose.md: the facts that differ, as `SERVICE: FACT`. */
 const differences: Readonly<Record<string, RegExp>> = {
   'host name': /^(?!identity|named|granted).*: (hostname|variable HOSTNAME)$/,
   environment: /: variable NVIDIA_VISIBLE_DEVICES$/,
@@ -296,7 +296,7 @@ if (hasControllers)
       [],
     );
     const [, table = ''] =
-      /^## What differs from Docker Compose$(.*?)^## /ms.exec(readFileSync(here('../../../docs/guides/compose.md'), 'utf8')) ?? [];
+      /^## What differs from Docker Compose$(.*?)^## /ms.exec(readFileSync(here('../../../docs/reference/compose.md'), 'utf8')) ?? [];
     const rows = [...table.matchAll(/^\| ([^|-][^|]*) \|/gm)].map(([, name]) => name);
     assert.deepEqual(new Set(rows), seen);
   });

@@ -1,4 +1,4 @@
-// The commands of docs/guides/manage-secrets.md for Debian's `age`.
+// The commands of docs/guides/secrets.md for Debian's `age`.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';

@@ -12,8 +12,8 @@ import { freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scra
 const manifestType = 'application/vnd.docker.distribution.manifest.v2+json';
 
 /** Starts Debian's registry. Returns its `HOST:PORT`. All registries of a scratch directory have the same images. */
-export async function startRegistry(scratch: Scratch, name: string, auth?: object, port?: number): Promise<string> {
-  const address = `127.0.0.1:${port ?? (await freePort())}`;
+export async function startRegistry(scratch: Scratch, name: string, auth?: object, port?: number, host = '127.0.0.1'): Promise<string> {
+  const address = `${host}:${port ?? (await freePort(host))}`;
   const settings = {
     version: '0.1',
     storage: { filesystem: { rootdirectory: join(scratch.dir, 'images') } },

@@ -1,4 +1,4 @@
-// Runs the commands of docs/getting-started/install.md for an installation by hand, and checks that the cluster is secure without a further step.
+// Runs the commands of docs/guides/install-by-hand.md, and checks that the cluster is secure without a further step.
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,23 +13,19 @@ import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { call, probing, readyInstances } from '#e2e/scenarios/support.ts';
 
 const ip = '127.0.1.1';
-const page = readFileSync(join(import.meta.dirname, '../../../docs/getting-started/install.md'), 'utf8');
+const page = readFileSync(join(import.meta.dirname, '../../../docs/guides/install-by-hand.md'), 'utf8');
 
 let scratch: Scratch;
 let config: string;
 let cluster: { clusterId: string; endpoints: string[]; identity: Identity };
 
-/** The commands of a section, one a line. */
-function commandsOf(heading: string): string[] {
-  const [, section = ''] = page.split(`## ${heading}\n`);
-  const blocks = (section.split('\n## ')[0] ?? '').matchAll(/```sh\n([^]*?)```/g);
-  return [...blocks].flatMap(([, block = '']) =>
-    block
-      .replaceAll(/\\\n\s*/g, '')
-      .trim()
-      .split('\n'),
-  );
-}
+/** The commands of the page, one a line. */
+const commands = [...page.matchAll(/```sh\n([^]*?)```/g)].flatMap(([, block = '']) =>
+  block
+    .replaceAll(/\\\n\s*/g, '')
+    .trim()
+    .split('\n'),
+);
 
 const environment = (): Record<string, string> => ({
   HOME: scratch.dir,
@@ -97,7 +93,7 @@ before(async () => {
       .replaceAll('/etc/photoncloud', join(scratch.dir, 'etc'))
       .replaceAll('/var/lib', scratch.dir);
   let last = '';
-  for (const line of commandsOf('Install by hand').filter((one) => one.startsWith('photoncloud-'))) last = await follow(here(line));
+  for (const line of commands.filter((one) => one.startsWith('photoncloud-'))) last = await follow(here(line));
   cluster = { clusterId: 'prod', endpoints: [`https://${store}`], identity: identityIn(join(scratch.dir, 'etc'), 'prod') };
   await joinMachine(last);
 });

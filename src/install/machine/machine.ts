@@ -15,7 +15,7 @@ import type { InstallHost } from '#install/context.ts';
 import { askDocker, readMachine } from './facts.ts';
 import { installPaths, unitPrograms, unitUsers } from '#model/install/installation.ts';
 
-const byHand = 'docs/getting-started/install.md#install-by-hand';
+const byHand = 'docs/guides/install-by-hand.md';
 
 /** Throws `unsupported` unless this process is root. */
 export function requireRoot(): void {

@@ -166,9 +166,7 @@ function planDocker({ configured, docker }: MachineFacts): Partial<Planned<Machi
 
 function planPodman({ hasNetavark, isListening, version }: NonNullable<MachineFacts['podman']>): Partial<Planned<MachineChange>> {
   const without = (problem: string, advice: string): Partial<Planned<MachineChange>> => ({
-    troubles: [
-      warning(`${problem}, so it can't run the cluster's containers`, `${advice}, and see docs/getting-started/install.md#use-podman`),
-    ],
+    troubles: [warning(`${problem}, so it can't run the cluster's containers`, `${advice}, and see docs/guides/podman.md`)],
   });
   if (version.localeCompare('4.3', 'en', { numeric: true }) < 0)
     return without(`Podman ${version} is too old`, 'install Podman 4.3 or newer');

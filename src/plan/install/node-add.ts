@@ -51,8 +51,7 @@ export function readRemote(
   const [, major = 0, minor = 0] = (/^glibc (\d+)\.(\d+)/.exec(text('glibc')) ?? []).map(Number);
   if (major * 1000 + minor < 2034)
     throw unsupported(`${text('system')} has no glibc 2.34`, 'Use Debian 12, Ubuntu 22.04, or a newer system');
-  if (!said.has('systemd'))
-    throw unsupported('systemd does not run there', 'Join it by hand: docs/getting-started/install.md#install-by-hand');
+  if (!said.has('systemd')) throw unsupported('systemd does not run there', 'Join it by hand: docs/guides/install-by-hand.md');
   const skewS = Math.round(Number(text('now')) - nowMs / 1000);
   if (!(Math.abs(skewS) <= largestSkewS))
     throw unsupported(`its clock differs from this one by ${skewS} s`, 'Run on both machines: timedatectl set-ntp true');

@@ -27,6 +27,7 @@ const [user, domain, address] = ['anna', 'blog.example.org', '203.0.113.7'];
 /** Times, durations, sizes, and random or derived ids. */
 const varying = [/\d{4}-\d\d-\d\dT[\d:.]+Z/, /\b\d+(?:\.\d+)? ?(?:[smhd]|[KMG]?i?B)\b/, /(?<=cluster-)[0-9a-f]{4}\b/, /\b[0-9a-f]{8,}\b/];
 const isRepeated = (command: string): boolean => /^(?:photoncloud-ctl \S+ list|curl)\b/.test(command);
+const literally = (text: string): string => text.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&');
 const backupIn = (text: string): string => /^blog-db +saved (\w+)$/m.exec(text)?.[1] ?? '';
 const responses = { 'Access key id: ': s3Keys.access_key_id, 'Secret key: ': s3Keys.secret_access_key };
 
@@ -81,7 +82,7 @@ function normalize(text: string): string {
 
 function assertShows(printed: string, shown: string): void {
   const lines = normalize(shown).split('\n').slice(0, -1);
-  const pattern = lines.map((line) => (line === '…' ? '(?:.*\n)*?' : `${line.split('…').map(RegExp.escape).join('.*')}\n`));
+  const pattern = lines.map((line) => (line === '…' ? '(?:.*\n)*?' : `${line.split('…').map(literally).join('.*')}\n`));
   assert.ok(new RegExp(`^${pattern.join('')}$`).test(normalize(printed)), `the page shows:\n${shown}\nthe command printed:\n${printed}`);
 }
 
@@ -115,7 +116,7 @@ const inBrowser: Record<string, () => Promise<void>> = {
   },
 };
 
-const steps = new RegExp(`^\`\`\`(?<language>\\w*)\n(?<block>.*?)^\`\`\`|${Object.keys(inBrowser).map(RegExp.escape).join('|')}`, 'gms');
+const steps = new RegExp(`^\`\`\`(?<language>\\w*)\n(?<block>.*?)^\`\`\`|${Object.keys(inBrowser).map(literally).join('|')}`, 'gms');
 
 test('the page asks for each step in the browser', () => {
   for (const words of Object.keys(inBrowser)) assert.ok(page.includes(words), words);

@@ -55,6 +55,7 @@ check: $(validators) ## Check types, lint and import rules, format, dead code, g
 	node .ci/drivers.ts
 	node .ci/folders.ts
 	node schemas/generators/docs.ts --check
+	node schemas/generators/cli.ts --check
 
 # The tests run beside the checks, some of which use a single processor.
 test: $(validators) ## Check the sources and run all tests that need only npm, as any user
@@ -144,6 +145,7 @@ generate: node_modules/.setup ## Regenerate types and docs from schemas/ and etc
 	@$(MAKE) --no-print-directory $(validators)
 	node schemas/generators/etcd-messages.ts
 	node schemas/generators/docs.ts
+	node schemas/generators/cli.ts
 
 format: $(validators) ## Format the sources
 	biome format --write .

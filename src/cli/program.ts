@@ -19,7 +19,6 @@ import { addCertCommands } from '#cli/certificates/index.ts';
 import { addClusterCommands } from '#cli/install/cluster.ts';
 import { type Context, type DirectContext, limitStore, type OutputFormat, type StoreContext } from '#cli/core/context.ts';
 import type { Terminal } from '#platform/terminal.ts';
-import { allKinds } from '#ops/store/kinds.ts';
 import { addAuditCommands } from '#cli/access/audit.ts';
 import { addBackupCommands } from '#cli/backups/index.ts';
 import { addAuthCommands } from '#cli/access/auth.ts';
@@ -84,6 +83,10 @@ import { addAppCommands } from '#cli/catalogs/app.ts';
 import { addCatalogCommands } from '#cli/catalogs/catalog.ts';
 import { addDevCommand } from '#cli/dev/command.ts';
 import { readKeys } from '#cli/backups/target.ts';
+import { connectionOptions } from '#cli/help/connection.ts';
+import { addExplainCommand } from '#cli/help/explain.ts';
+import { translateHabits } from '#cli/help/habits.ts';
+import { addHelp } from '#cli/help/index.ts';
 import { showWait } from './output/wait.ts';
 
 const outputs: OutputFormat[] = ['table', 'wide', 'json', 'yaml'];
@@ -262,29 +265,16 @@ function installHostOf(host: Host, open: Open): InstallHost {
 }
 
 function rootCommand(host: Host, commandRunners: Runners) {
-  return createCommand('photoncloud-ctl', commandRunners)
+  const program = createCommand('photoncloud-ctl', commandRunners)
     .configureOutput({ writeOut: host.terminal.out, writeErr: host.terminal.err })
-    .description('manage a PhotonCloud cluster')
-    .version(version, '--version')
-    .option('--context <name>', 'use the API of this login (PHOTONCLOUD_CONTEXT)')
-    .option('--endpoints <urls>', 'store endpoints, separated by commas (PHOTONCLOUD_ENDPOINTS)')
-    .option('--cluster <id>', 'cluster id (PHOTONCLOUD_CLUSTER)')
-    .option('--ca-file <file>', 'CA certificate of the store or the API (PHOTONCLOUD_CA_FILE)')
-    .option('--cert-file <file>', 'client certificate (PHOTONCLOUD_CERT_FILE)')
-    .option('--key-file <file>', 'key of the client certificate (PHOTONCLOUD_KEY_FILE)')
-    .option('--username <name>', 'user of the store (PHOTONCLOUD_USERNAME)')
-    .option('--password-file <file>', 'file with its password (PHOTONCLOUD_PASSWORD_FILE)')
-    .option('--config <file>', 'configuration file (PHOTONCLOUD_CONFIG)')
-    .option('--timeout <duration>', 'time limit for each answer of the store (PHOTONCLOUD_TIMEOUT; default 10s)')
+    .version(version, '--version', 'print the version')
+    .helpOption('-h, --help', 'print this help')
+    .option('--context <name>', 'use this login (PHOTONCLOUD_CONTEXT)')
     .addOption(new Option('-o, --output <format>', 'output format').choices(outputs))
     .showSuggestionAfterError()
-    .showHelpAfterError('(to list commands and options: photoncloud-ctl --help)')
-    .exitOverride()
-    .addHelpText('afterAll', ({ command }) => (command.parent ? '\nFor global options, such as -o json: photoncloud-ctl --help' : ''))
-    .addHelpText(
-      'after',
-      `\nKinds: ${allKinds.join(', ')}\nExit codes: 0 success, 1 failure (diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict`,
-    );
+    .exitOverride();
+  for (const [flags, description] of connectionOptions) program.addOption(new Option(flags, description).hideHelp());
+  return program;
 }
 
 /** Defines the program with its commands; `ran` gets the exit code. */
@@ -355,12 +345,19 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   const installHost = installHostOf(host, open);
   addInstallCommands(program, installHost);
   addControlPlaneCommands(program, installHost, host.stdin);
+  addExplainCommand(program, host.terminal);
+  addHelp(program);
   return program;
 }
 
-/** Returns the commands and their help, for man pages. None of them can run. */
+/** Returns the commands and their help, for man pages and the reference. None of them can run. */
 export function describeProgram(): Command {
   return build({ env: {}, terminal: { out: () => undefined, err: () => undefined } } as unknown as Host, openContext, () => undefined);
+}
+
+/** Parses the arguments, which may be a habit from Docker or kubectl, and runs the action of their command. */
+export async function parseCommandLine(program: Command, args: readonly string[]): Promise<void> {
+  await program.parseAsync(separateCommand(program, translateHabits(program, args)), { from: 'user' });
 }
 
 /** Runs the command line and returns its exit code; throws its errors. `open` connects to the cluster. */
@@ -369,7 +366,7 @@ export async function execute(host: Host, open: Open): Promise<number> {
   const program = build(host, open, (ran) => {
     code = ran;
   });
-  await program.parseAsync(separateCommand(program, host.args), { from: 'user' });
+  await parseCommandLine(program, host.args);
   return code;
 }
 

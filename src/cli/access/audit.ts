@@ -11,10 +11,9 @@ import { printDocuments } from '#cli/output/view.ts';
 
 /** Adds `audit list` and `audit verify`. */
 export function addAuditCommands(program: Command): void {
-  const audit = program.command('audit').description('read and verify the audit of all changes by operators and machines');
+  const audit = program.command('audit');
   audit
     .command('list')
-    .description('list audit records, oldest first')
     .option('--since <time>', 'only records from this time on, or of the last duration, such as 1h')
     .option('--actor <actor>', 'only records of this actor, such as operator-anna@prod, token/ID or a node id')
     .option('--subject <subject>', 'only records about this subject: service/web, token/ID, a node id, …')
@@ -23,7 +22,6 @@ export function addAuditCommands(program: Command): void {
     .run((context, options) => list(context, options));
   audit
     .command('verify')
-    .description('check that no record was removed, changed or reordered; exit code 1 if one was')
     .run((context) => verify(context));
 }
 

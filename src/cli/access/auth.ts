@@ -7,10 +7,9 @@ import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 
 export function addAuthCommands(program: Command): void {
-  const group = program.command('auth').description('show your roles, and what they allow');
+  const group = program.command('auth');
   group
     .command('whoami')
-    .description('show your name in the audit, and your roles')
     .run(async (context) => {
       const person = await context.ops.whoAmI();
       printText(context, person, ({ name, roles }) => {
@@ -22,7 +21,6 @@ export function addAuthCommands(program: Command): void {
     });
   group
     .command('can-i <operation>')
-    .description('check whether your roles allow an operation of the API, such as deploy-stack; exit with 1 if not')
     .option('--stack <stack>', 'for this stack')
     .run(async (context, operation, { stack }) => {
       const answer = await context.ops.canI({ operation, stack });

@@ -17,31 +17,27 @@ import { visible } from '#platform/terminal.ts';
 
 const groups = {
   token: {
-    about: 'manage the API tokens of pipelines and users',
     list: 'listApiTokens',
     verb: 'revoke',
     end: 'revokeApiToken',
     done: 'revoked',
   },
-  session: { about: 'manage the sessions of people', list: 'listSessions', verb: 'end', end: 'endSession', done: 'ended' },
-  passkey: { about: 'manage passkeys', list: 'listPasskeys', verb: 'delete', end: 'deletePasskey', done: 'deleted' },
+  session: { list: 'listSessions', verb: 'end', end: 'endSession', done: 'ended' },
+  passkey: { list: 'listPasskeys', verb: 'delete', end: 'deletePasskey', done: 'deleted' },
 } as const;
 
 export function addCredentialCommands(program: Command, env: Environment): void {
   program
     .command('dashboard')
-    .description('print and open a link that logs a browser in once, with your roles')
     .run((context) => dashboard(context, env));
-  for (const [name, { about, done, end, list, verb }] of Object.entries(groups)) {
-    const group = program.command(name).description(about);
+  for (const [name, { done, end, list, verb }] of Object.entries(groups)) {
+    const group = program.command(name);
     if (name === 'token') addCreateCommand(group);
     group
       .command('list')
-      .description(`list your ${name}s; for an operator, all`)
       .run(async (context) => printList(context, await context.ops[list]()));
     group
       .command(`${verb} <id>`)
-      .description(`${verb} a ${name}, and the logins that came from it`)
       .run(async (context, id) => {
         const ended: CredentialSummary & { remaining?: RemainingAccess } = await context.ops[end]({ id });
         printResult(context, ended, ({ remaining }) => {
@@ -55,12 +51,11 @@ export function addCredentialCommands(program: Command, env: Environment): void 
 function addCreateCommand(group: Command): void {
   group
     .command('create')
-    .description('create a token, and print it once')
     .addOption(new Option('--role <role>', 'its role (default with --personal: your roles)').choices(personRoles))
     .option('--stack <stack>', 'only for this stack; may be repeated (default: the whole cluster)', collect)
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '90d'))
     .option('--name <name>', 'its name in the audit log and in the list (default: made from its role)')
-    .option('--personal', 'act as you, and end with your user (default: a token for a pipeline, which stays)', false)
+    .option('--personal', 'act as you, and expire if your user is disabled (default: a token for a pipeline, which stays)', false)
     .run(async (context, { name, personal, role, stack: stacks, ttl: ttlMs }) => {
       const { ops, terminal } = context;
       const created: NewPipelineToken | undefined = personal

@@ -21,14 +21,12 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
   const { env, terminal } = host;
   program
     .command('login <url>')
-    .description('log in to the API at one address, or several with commas, and use it from now on; --context names the login')
     .option('--user <name>', 'log in as this user, with a password')
     .option('--token-file <file>', 'file with an API token, or - for stdin (PHOTONCLOUD_TOKEN)')
     .option('--ca-fingerprint <sha256>', "fingerprint of the cluster's root CA (PHOTONCLOUD_CA_FINGERPRINT)")
     .runAlone(async (url, options) => (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host));
   program
     .command('logout')
-    .description('end the session of the current context, and delete its credential from this machine')
     .action(async () => {
       const chosen = await chooseApi(program.opts(), env);
       if (!chosen || 'url' in chosen)
@@ -38,14 +36,12 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
       await saveLogin(env, chosen.context, { ...login, credential: undefined });
       terminal.out(`logged out of ${login.urls.join()}\n`);
     });
-  const contexts = program.command('context').description('choose between the clusters that you have logged in to');
+  const contexts = program.command('context');
   contexts
     .command('list')
-    .description('list the contexts')
     .action(() => list(host, program.opts()));
   contexts
     .command('use <context>')
-    .description(`use this context from now on; ${direct} is the store of the configuration file`)
     .action(async (name) => {
       if (name !== direct) await readLogin(env, name);
       await useContext(env, name);
@@ -53,7 +49,6 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
     });
   contexts
     .command('delete <context>')
-    .description('delete a context with its credential')
     .action(async (name) => {
       await readLogin(env, name);
       await deleteLogin(env, name);

@@ -8,10 +8,9 @@ import { printLink, printRemaining } from './credentials.ts';
 const roleHelp = `${personRoles.join(', ')}; for one stack: deployer:STACK`;
 
 export function addUserCommands(program: Command): void {
-  const group = program.command('user').description('manage the users of the dashboard and the API');
+  const group = program.command('user');
   group
     .command('list')
-    .description('list the users')
     .run(async (context) => {
       printTable(context, await context.ops.listUsers(), ['NAME', 'ROLES', 'STATE', 'LOGIN'], ({ methods, name, roles, state }) => [
         name,
@@ -22,7 +21,6 @@ export function addUserCommands(program: Command): void {
     });
   group
     .command('invite <name>')
-    .description('create a user, and print the link with which the user sets a passkey or a password')
     .option('--role <role>', `${roleHelp}; may be repeated`, addRole)
     .option('--reset', 'invite an existing or disabled user again; ends its password, passkeys, sessions and personal tokens', false)
     .run(async (context, name, { reset, role }) => {
@@ -35,7 +33,6 @@ export function addUserCommands(program: Command): void {
     });
   group
     .command('set-roles <name>')
-    .description("replace a user's roles, also in open sessions")
     .argument('<roles...>', roleHelp, addRole)
     .run(async (context, name, roles) => {
       printResult(context, await context.ops.setUserRoles({ name, roles }), (user) => {
@@ -45,7 +42,6 @@ export function addUserCommands(program: Command): void {
     });
   group
     .command('disable <name>')
-    .description("end a user's login, sessions and personal tokens, and list the access that stays")
     .run(async (context, name) => {
       printResult(context, await context.ops.disableUser({ name }), (remaining) => {
         context.terminal.out(`user ${name} disabled; its sessions and personal tokens have ended\n`);
@@ -54,7 +50,6 @@ export function addUserCommands(program: Command): void {
     });
   group
     .command('delete <name>')
-    .description('delete a disabled user')
     .run(async (context, name) => printText(context, await context.ops.deleteUser({ name }), () => `user ${name} deleted\n`));
 }
 

@@ -7,8 +7,7 @@ import { attach, type Streams, terminalOf } from './debug.ts';
 
 export function addExecCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const command = program
-    .command('exec <service> <command...>')
-    .description('run COMMAND in the container of SERVICE or INSTANCE; the exit code is that of COMMAND');
+    .command('exec <service> <command...>');
   commandOptions(command, env)
     .option('-d, --detach', 'start the command, and do not wait for it', false)
     .option('--index <number>', 'use this replica, from 1; default: the first', positiveNumber)
@@ -29,10 +28,10 @@ export function commandOptions<Arguments extends unknown[]>(command: Command<Arg
     return [...(before ?? []), ...(text.includes('=') ? [text] : own)];
   };
   return command
-    .option('-e, --env <variable>', 'set NAME=VALUE, or NAME to its value here; may be given more than once', addVariable)
+    .option('-e, --env <variable>', 'set an environment variable: NAME=VALUE, or NAME for its value here; may be given more than once', addVariable)
     .option('-u, --user <user>', 'run as this user or uid[:gid]')
     .option('-w, --workdir <directory>', 'run in this directory')
-    .option('-T, --no-tty', 'use no terminal')
+    .option('-T, --no-tty', 'allocate no terminal (TTY)')
     .addOption(new Option('-i, --interactive').hideHelp())
     .addOption(new Option('-t').hideHelp());
 }

@@ -19,27 +19,27 @@ import { visible } from '#platform/terminal.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 
 export function addRolloutCommands(program: Command): void {
-  const rollout = program.command('rollout').description('show and control rollouts');
-  const command = (name: string, description: string) =>
-    rollout.command(name).description(description).addArgument(idArgument('service', '<service>'));
-  command('status', 'show the progress of a rollout; exit code 1 if it failed')
+  const rollout = program.command('rollout');
+  const command = (name: string) =>
+    rollout.command(name).addArgument(idArgument('service', '<service>'));
+  command('status')
     .addOption(waitFlag())
     .runOnService((context, service, { wait }) => status(context, service, wait));
-  command('history', 'list the revisions of a service, newest first').runOnService((context, service) => history(context, service));
-  command('pause', 'pause a rollout').runOnService(async (context, service) =>
+  command('history').runOnService((context, service) => history(context, service));
+  command('pause').runOnService(async (context, service) =>
     finish(context, await context.ops.pauseRollout({ service }), { done: 'paused', already: 'is paused already' }),
   );
-  command('resume', 'resume a paused rollout')
+  command('resume')
     .addOption(waitFlag())
     .runOnService(async (context, service, { wait }) =>
       finish(context, await context.ops.resumeRollout({ service }), { done: 'resumed', already: 'is not paused' }, wait),
     );
-  command('promote', 'replace all instances with the revision of the canaries')
+  command('promote')
     .addOption(waitFlag())
     .runOnService(async (context, service, { wait }) =>
       finish(context, await context.ops.promoteRollout({ service }), { done: 'promoted', already: 'is promoted already' }, wait),
     );
-  command('undo', 'roll back to the previous revision; in a stack, also restore the variables and files that have changed it')
+  command('undo')
     .option('--to-revision <revision>', 'roll back to this revision instead: a number or id from rollout history')
     .addOption(
       new Option('--scope <scope>', 'stack: also roll back other services and settings; service: leave the stack as it is').choices([
@@ -50,7 +50,7 @@ export function addRolloutCommands(program: Command): void {
     .addOption(allowFlag())
     .addOption(waitFlag())
     .runOnService((context, service, { scope, toRevision, wait, ...flags }) => undo(context, { service, scope, toRevision }, flags, wait));
-  command('restart', 'replace all instances without changing the service')
+  command('restart')
     .addOption(waitFlag())
     .runOnService(async (context, service, { wait }) =>
       finish(context, await context.ops.restartService({ service }), { done: 'restarting', already: 'was restarted meanwhile' }, wait),

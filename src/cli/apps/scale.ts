@@ -7,8 +7,7 @@ import { finishChanges } from './rollout.ts';
 export function addScaleCommand(program: Command): void {
   program
     .command('scale')
-    .description('change the number of instances: scale web=3')
-    .argument('<replicas...>', 'SERVICE=NUMBER', addRequest)
+    .argument('<replicas...>', 'SERVICE=NUMBER for each service', addRequest)
     .addOption(waitFlag())
     .run(async (context, requests, { wait }) => {
       const named = requests.map(async ([name, count]) => [await context.ops.completeName({ name }), count] as const);

@@ -15,32 +15,26 @@ import { addRestoreCommand } from './restore.ts';
 import { addTargetCommands } from './target.ts';
 
 export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
-  const group = program.command('backup').description('back up, verify and restore the volumes of services');
+  const group = program.command('backup');
   addTargetCommands(group, stdin);
   group
     .command('run <service>')
-    .description('back up SERVICE or SERVICE/SLOT now, and wait for the result')
     .run((context, slots) => run(context, { slots }));
   group
     .command('verify <service> [id]')
-    .description('restore a backup to a scratch volume and check it; by default the newest one')
     .run((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' }));
   addRestoreCommand(group);
   group
     .command('include <name>')
-    .description('back up a bind mount or an excluded volume, or all those of a service')
     .run((context, name) => include(context, name, true));
   group
     .command('exclude <name>')
-    .description('acknowledge that a volume or bind mount, or all those of a service, need no backup')
     .run((context, name) => include(context, name, false));
   group
     .command('list [service]')
-    .description('list the slots that have backups, or the backups of one service')
     .run((context, slots) => list(context, slots));
   group
     .command('access <service>')
-    .description('print the repository of SERVICE/SLOT and its password, as variables for restic')
     .option('--target <name>', 'in this target; by default that of the newest backup')
     .option('--wal', 'that of the base backups and the WAL of a PostgreSQL server')
     .run(async (context, slots, { target, wal }) => {

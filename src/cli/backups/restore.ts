@@ -11,13 +11,12 @@ import { showWait } from '#cli/output/wait.ts';
 export function addRestoreCommand(group: Command): void {
   group
     .command('restore <service> [id]')
-    .description('restore a backup of SERVICE or SERVICE/SLOT, by default the newest one; the data that it replaces is kept')
     .option('--at <time>', 'take the newest backup up to this time, or up to this long ago, such as 2h')
     .option('--to <node>', 'restore on this node (default: the one with the data; if it is lost, another one)')
     .option('--as <volume>', 'restore into this new volume, and stop nothing')
     .option('--target <name>', 'read from this target (default: the one with the backup)')
-    .option('--machine-is-off', 'confirm that the machine of the lost node is off')
-    .option('--to-revision <revision>', 'also return to this revision, once the data is restored')
+    .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
+    .option('--to-revision <revision>', 'also roll back to this revision, once the data is restored')
     .addOption(allowFlag())
     .option('--detach', 'do not wait', false)
     .run(async (context, slots, snapshot, { as, at, detach, machineIsOff, target, to, toRevision, ...flags }) => {

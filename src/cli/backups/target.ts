@@ -17,16 +17,15 @@ const staysOnNode =
   '\nUnless all nodes mount this directory, backups stay on the node that made them, also if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
 
 export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Array>): void {
-  const group = parent.command('target').description('manage the places for backups');
+  const group = parent.command('target');
   group
     .command('add')
-    .description('add or replace a target; read the two keys of S3, or the private key for SFTP, from stdin')
     .argument('<name>')
     .argument('<location>', 'https://HOST/BUCKET for S3, sftp://USER@HOST/PATH, or a directory of each node')
     .option('--region <region>', 'region of the bucket')
     .option('--host-key <key>', 'public key of the SFTP server, such as "ssh-ed25519 AAAA…"')
     .option('--min-retention <days>', 'keep the first backup of so many days, whatever a service says; 7 for a new target', wholeNumber)
-    .option('--force', 'change the location of a target that has backups, after you have copied them', false)
+    .option('--force', 'change the location even if the target has backups; copy them first', false)
     .option('--keep-keys', 'change the options of a target, and read no keys', false)
     .option('--skip-test', 'save an S3 or SFTP target even if a controller cannot write there now', false)
     .run(async (context, name, location, { force, hostKey, keepKeys, minRetention, region, skipTest }) => {
@@ -46,11 +45,9 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
     });
   group
     .command('list')
-    .description('list the targets, without their keys')
     .run((context) => list(context));
   group
     .command('test')
-    .description('write and read a file at a target, or look for its directory on each node')
     .addArgument(idArgument('backup-target', '<name>'))
     .run(async (context, name) => {
       const tested = await context.ops.testBackupTarget({ name });
@@ -59,9 +56,8 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
     });
   group
     .command('remove')
-    .description('remove a target and its keys; its files stay')
     .addArgument(idArgument('backup-target', '<name>'))
-    .option('--force', 'also if it has backups, or services use it', false)
+    .option('--force', 'even if it has backups, or services use it', false)
     .run((context, name, { force }) => remove(context, name, force));
 }
 

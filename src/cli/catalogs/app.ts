@@ -18,10 +18,9 @@ import { describeHostAccess, escapeInvisible } from '#plan/grants/describe-acces
 import type { Terminal } from '#platform/terminal.ts';
 
 export function addAppCommands(program: Command): void {
-  const group = program.command('app').description('install apps from catalogues');
+  const group = program.command('app');
   group
     .command('search [word...]')
-    .description('list the apps whose name, description or tags have these words')
     .run(async (context, words) => {
       const apps = await follow(context.ops.searchApps({ words }), (event) => printStackEvent(context.terminal, event));
       const short = (text: string): string => (text.length > 80 && context.output !== 'wide' ? `${text.slice(0, 79)}…` : text);
@@ -30,7 +29,6 @@ export function addAppCommands(program: Command): void {
     });
   group
     .command('show <name>')
-    .description('show what an app runs and asks for, and whose template it is')
     .option('--files', 'print its compose file and template.toml instead', false)
     .run(async (context, template, { files }) => {
       const shown = await context.ops.showApp({ template });
@@ -39,7 +37,7 @@ export function addAppCommands(program: Command): void {
       printText(context, shown, () => lines.map((line) => `${escapeInvisible(line)}\n`).join(''));
       printWarnings(context, shown);
     });
-  withOptions(group.command('install <name>').description('install an app as a stack, wait for it, and print its URL'))
+  withOptions(group.command('install <name>'))
     .option('--as <stack>', 'name of the stack (default: that of the app)')
     .run(async (context, name, { as: stack = labelOf(name.replace(/.*\//, '')), ...flags }) => {
       const given = await inputOf(flags);
@@ -47,7 +45,7 @@ export function addAppCommands(program: Command): void {
       const template = `${shown.app.catalog}/${shown.app.name}`;
       return run(context, { ...given, stack, template, ...(await ask(context.terminal, shown, given)) }, flags);
     });
-  withOptions(group.command('update <stack>').description("show and deploy the changes of an app's template, and keep your own"))
+  withOptions(group.command('update <stack>'))
     .addOption(new Option('--prefer <side>', 'whose lines count if both have changed them').choices(['own', 'template'] as const))
     .option('--prune', 'delete services that the template no longer has', false)
     .run(async (context, stack, { prefer, prune, ...flags }) => run(context, { ...(await inputOf(flags)), stack, prefer, prune }, flags));

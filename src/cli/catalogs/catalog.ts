@@ -10,10 +10,9 @@ import { describeTerms } from '#model/stacks/catalogs.ts';
 import { visible } from '#platform/terminal.ts';
 
 export function addCatalogCommands(program: Command): void {
-  const group = program.command('catalog').description('choose the git repositories with templates of apps');
+  const group = program.command('catalog');
   group
     .command('add <url>')
-    .description("add a public repository with templates in Dokploy's format")
     .option('--name <name>', 'its name in the cluster (default: from the URL)')
     .option('--ref <branch>', 'branch, tag or commit (default: the default branch)')
     .run(async (context, url, { name, ref }) => {
@@ -22,19 +21,16 @@ export function addCatalogCommands(program: Command): void {
     });
   group
     .command('list')
-    .description('list the catalogues, with their owners and licences')
     .run(async (context) => {
       const rowOf = (one: Catalog): string[] => [one.name, `${one.templates}`, one.commit.slice(0, 12), one.url, describeTerms(one)];
       printTable(context, await context.ops.listCatalogs(), ['NAME', 'APPS', 'COMMIT', 'URL', 'LICENCE'], rowOf);
     });
   group
     .command('update')
-    .description('read the newest commit of a catalogue, or of all; no app changes')
     .addArgument(idArgument('catalog', '[name]'))
     .run((context, name) => update(context, name));
   group
     .command('remove')
-    .description('remove a catalogue; its apps keep running')
     .addArgument(idArgument('catalog', '<name>'))
     .run(async (context, name) => printText(context, await context.ops.removeCatalog({ name }), (one) => `catalog/${one.name} removed\n`));
 }

@@ -16,19 +16,16 @@ function withinMs(text: string): number {
 
 /** Adds `cert` and its commands. */
 export function addCertCommands(program: Command, env: Environment): void {
-  const cert = program.command('cert').description('manage certificates and the CA');
+  const cert = program.command('cert');
   cert
     .command('list [holder]')
-    .description('list certificates and CAs, with holder and expiry')
     .option('--expiring <duration>', 'only certificates that expire within this time, such as 30d', withinMs)
     .run((context, name, { expiring }) => list(context, { name, expiringMs: expiring }));
   cert
     .command('show <certificate>')
-    .description('show all details of certificates, previous ones included: service/NAME, node/ID, or a fingerprint')
     .run((context, name) => show(context, name));
   cert
     .command('revoke [holder]')
-    .description('revoke certificates; their owners get new ones')
     .option('--node <node>', 'only certificates on this node; without a holder, those of the node and all its services')
     .addOption(new Option('--fingerprint <sha256>', 'only this certificate').conflicts('node'))
     .requiredOption('--reason <text>', 'reason for the revocation')
@@ -36,22 +33,19 @@ export function addCertCommands(program: Command, env: Environment): void {
     .run((context, holder, options) => revoke(context, { holder, ...options }));
   cert
     .command('renew <holder>')
-    .description('replace certificates, and revoke the old ones ten minutes later; undoes --no-reissue for services')
     .option('--node <node>', 'only on this node')
     .run((context, holder, { node }) => renew(context, { holder, node }));
   cert
     .command('root')
-    .description('print the root certificate that clients of the API and the dashboard must trust')
     .run((context) => root(context));
   cert
     .command('verify <file>')
-    .description('check a PEM certificate with its chain as a peer would; exit code 1 if it is refused')
     .option('--roots <file>', 'roots to trust instead of those of the cluster')
     .run((context, file, { roots }) => verify(context, file, roots));
-  caOptions(cert.command('init').description('create the CA of a cluster that has none')).runDirect(async (context, options) =>
+  caOptions(cert.command('init')).runDirect(async (context, options) =>
     initCa(context, await readCaOptions(options, env)),
   );
-  caOptions(cert.command('rotate-ca').description('replace the CA without interrupting calls'))
+  caOptions(cert.command('rotate-ca'))
     .addOption(new Option('--status', 'only show the progress, and what the rotation waits for').conflicts('finish'))
     .option('--finish', 'start the next step without waiting for lost nodes')
     .run(async (context, options) => {

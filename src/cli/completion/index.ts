@@ -18,7 +18,6 @@ export function addCompletionCommands(program: Command, completion: Completion):
   const { out } = completion.terminal;
   program
     .command('completion')
-    .description('print the script that completes commands, options and names in a shell')
     .addArgument(new Argument('<shell>').choices(Object.keys(scripts)))
     .action((shell) => out(scripts[shell] ?? ''));
   program

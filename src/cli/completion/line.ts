@@ -2,6 +2,7 @@
 import type { Argument, CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
 import type { Kind } from '#model/core/kinds.ts';
 import { allKinds, findKind, isJobName } from '#ops/store/kinds.ts';
+import { topics } from '#cli/help/topics.ts';
 
 /** Records whose ids can be offered. `job`: only services that are jobs. `stack`: the stacks of services. */
 export type Records = Kind | 'job' | 'stack';
@@ -47,6 +48,7 @@ const references: Readonly<Record<string, Reference>> = {
   holder,
   certificate: holder,
   subject: { plain: 'service', prefixed: ['service', 'instance', 'node', 'job-run'], words: ['instance/', 'node/', 'job-run/'] },
+  topic: { prefixed: [], words: [...Object.keys(topics), 'connection', ...allKinds] },
   kind: { prefixed: allKinds, words: allKinds },
 };
 
@@ -110,7 +112,8 @@ const takesValue = (option: Option): boolean => option.required || option.option
 const valueName = ({ flags }: Option): string => /[<[](\w+)/.exec(flags)?.[1] ?? '';
 
 function optionsOf(command: Command): Word[] {
-  const visible = withParents(command).flatMap((one) => one.createHelp().visibleOptions(one));
+  // Help hides the program's options for the connection only to be short.
+  const visible = withParents(command).flatMap((one) => (one.parent ? [] : one.options).concat(one.createHelp().visibleOptions(one)));
   const byText = new Map(visible.map(({ long, short, description }) => [long ?? short ?? '', description]));
   return [...byText].map(([text, help]) => ({ text, help }));
 }
@@ -119,7 +122,7 @@ function commandsOf(command: Command): Word[] {
   return command
     .createHelp()
     .visibleCommands(command)
-    .map((one) => ({ text: one.name(), help: one.description() }));
+    .map((one) => ({ text: one.name(), help: one.summary() }));
 }
 
 function valueOf(name: string, choices: readonly string[] | undefined, word: string): Continuation {

@@ -25,21 +25,9 @@ export interface Runners {
   ran: (code: number) => void;
 }
 
-/** A use of a command, for its help and the reference. */
-export interface Example {
-  purpose: string;
-  /** As typed in a shell, without the name of the program. */
-  line: string;
-}
-
 declare module '@commander-js/extra-typings' {
-  /** For a command that `createCommand` has made, or one below it. Each method whose name begins with `run` sets the action. */
+  /** Each of these methods sets the action of a command that `createCommand` has made, or of one below it. */
   interface Command<Args, Opts> {
-    examples: Example[];
-    /** Pages of the documentation, as paths below docs/. */
-    guides: string[];
-    example(purpose: string, line: string): this;
-    guide(...pages: string[]): this;
     /** For a command that works through the API too. */
     run(run: Run<Context, [...Args, Opts, this]>, storeOf?: StoreOf<[...Args, Opts, this]>): this;
     /** As `run`, for a command whose first argument is a service: completes a short name. */
@@ -57,16 +45,6 @@ declare module '@commander-js/extra-typings' {
 export function createCommand(name: string | undefined, runners: Runners): Command {
   const command = new Command(name);
   command.createCommand = (subcommand) => createCommand(subcommand, runners);
-  command.examples = [];
-  command.guides = [];
-  command.example = (purpose, line) => {
-    command.examples.push({ purpose, line });
-    return command;
-  };
-  command.guide = (...pages) => {
-    command.guides.push(...pages);
-    return command;
-  };
   command.run = (run, storeOf) => command.action(runners.anywhere(run, storeOf));
   command.runOnService = (run) => command.run(withFullName(run as Run<Context, unknown[]>));
   command.runDirect = (run, storeOf) => command.action(runners.direct(run, storeOf));
@@ -86,7 +64,7 @@ export function idArgument<Usage extends string>(kind: Kind, usage: Usage) {
 
 /** Returns the option `--wait [timeout]`; its value is in milliseconds. */
 export function waitFlag() {
-  return new Option('--wait [timeout]', `wait until the change is complete, at most ${defaultWait} by default`)
+  return new Option('--wait [timeout]', `wait until the change is complete; the timeout is ${defaultWait} by default`)
     .preset(defaultWait)
     .argParser((text) => parseDuration(text, '--wait'));
 }

@@ -23,14 +23,11 @@ import type { RequestedChange } from '#ops/databases/change.ts';
 import { describeSinglePoints } from '#cli/output/single-points.ts';
 
 export function addDatabaseCommands(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
-  const db = program.command('db').description('run database servers, on which apps get databases of their own');
+  const db = program.command('db');
   db.command('create <image> <name>')
-    .description(
-      'create a server from IMAGE: postgres (also pgvector or PostGIS), mariadb, valkey or redis, with a version such as postgres:17',
-    )
     .option('--stack <stack>', 'create it in this stack, as STACK-NAME')
-    .option('--cpu <millicores>', 'its CPU, in thousandths of a core; default: 1000', positiveNumber)
-    .option('--memory <MiB>', 'its memory; default: 1024', positiveNumber)
+    .option('--cpu <millicores>', 'its CPU limit, in thousandths of a core; default: 1000', positiveNumber)
+    .option('--memory <MiB>', 'its memory limit; default: 1024', positiveNumber)
     .option('--volume <name>', 'the volume of its data; default: NAME-data')
     .option('--replicas <count>', 'run PostgreSQL on 3 or 5 nodes, with failover; also for a server that exists', positiveNumber)
     .addOption(waitFlag())
@@ -45,7 +42,6 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       return code;
     });
   db.command('list')
-    .description('list the servers, their databases, and the services that use them')
     .run(async (context) => {
       printResult(context, await context.ops.listDatabases(), (servers) => {
         context.terminal.out(tableOf(servers, context.terminal.colour));
@@ -63,7 +59,6 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       });
     });
   db.command('shell <server> [arguments...]')
-    .description("run the server's client as its administrator: db shell main -- -c 'SELECT 1'")
     .option('-d, --database <database>', 'open this database, such as one that db list names')
     .runOnService(async (context, name, words, { database }) => {
       const server = (await context.ops.listDatabases()).find((one) => one.server === name);
@@ -87,32 +82,30 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
 }
 
 function addAttach(db: Command): void {
-  const command = (name: string, description: string) =>
+  const command = (name: string) =>
     db
       .command(name)
-      .description(description)
       .option('--env <name>', 'the environment variable with its URL', 'DATABASE_URL')
       .addOption(allowFlag())
       .addOption(waitFlag());
-  command('attach', 'give SERVICE a database on SERVER; later deployments of its stack keep it')
+  command('attach')
     .argument('<server>')
     .argument('<service>')
     .option('--name <name>', 'services of a stack share a database of the same name (default: that of SERVICE)')
     .run((context, server, service, { env, name, ...flags }) =>
       changeServiceFrom(context, { service, databases: { [env]: { server, name } } }, flags),
     );
-  command('detach', 'take a database from SERVICE; its data stays')
+  command('detach')
     .argument('<service>')
     .run((context, service, { env, ...flags }) => changeServiceFrom(context, { service, databases: { [env]: null } }, flags));
 }
 
 function addRestore(db: Command): void {
   db.command('restore <server>')
-    .description('restore a PostgreSQL server to a point in time; the data that it replaces is kept')
     .requiredOption('--at <time>', 'such as 2026-12-01T08:00:00Z or "10 minutes ago"; db list shows the possible times')
     .option('--as <name>', 'restore into a new server of this name, and leave SERVER as it is')
     .option('-d, --database <database>', 'restore only this database, as db list names it')
-    .option('--machine-is-off', 'confirm that the machine of the lost node is off')
+    .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
     .runOnService(async (context, name, { as, at: time, database, machineIsOff }) => {
       const started = await context.ops.startDatabaseRestore({ server: name, at: time, as, database, isMachineOff: machineIsOff });
       const { at, kept_as: kept, server } = started;
@@ -127,19 +120,17 @@ function addRestore(db: Command): void {
 }
 
 function addChanges(db: Command): void {
-  for (const [verb, allow, description] of [
-    ['allow', true, 'let the deployers and pipelines of STACK create databases on SERVER'],
-    ['disallow', false, 'keep STACK from creating further databases on SERVER'],
+  for (const [verb, allow] of [
+    ['allow', true],
+    ['disallow', false],
   ] as const)
     db.command(`${verb} <server> <stack>`)
-      .description(description)
       .runOnService(async (context, server, stack) => {
         const result = await context.ops.allowDatabases({ server, stack, allow });
         const may = allow ? 'may create databases' : 'may create no further databases';
         printText(context, result, () => `the stack ${stack} ${may} on ${server}\n`);
       });
   db.command('rotate <server>')
-    .description('give the databases of SERVER new passwords, and restart their apps')
     .option('-d, --database <database>', 'only this database, as db list names it')
     .addOption(allowFlag())
     .runOnService(async (context, server, { allowHostAccess, database }) => {
@@ -153,7 +144,6 @@ function addChanges(db: Command): void {
       return exitCodes.done;
     });
   db.command('upgrade <server> <image>')
-    .description('stop SERVER, dump its data, load it into a new volume with IMAGE, and keep the previous volume')
     .runOnService(async (context, server, image) => {
       const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image });
       if (id !== undefined) progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
@@ -170,7 +160,6 @@ function addChanges(db: Command): void {
       return exitCodes.done;
     });
   db.command('cancel <server>')
-    .description('cancel the upgrade, rotation or restore of SERVER, or acknowledge its failure')
     .runOnService(async (context, server) => {
       printText(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
         changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n',

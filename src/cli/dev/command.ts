@@ -7,7 +7,6 @@ import type { DevOptions } from './index.ts';
 export function addDevCommand(program: Command<[], GlobalFlags>, { terminal, signal }: Pick<DevOptions, 'terminal' | 'signal'>): void {
   program
     .command('dev')
-    .description('run a cluster on this machine until interrupted: store, controller and agent')
     .option('--dir <dir>', 'directory for its data, configuration and logs', './photoncloud-dev')
     .runAlone(async ({ dir }) => (await import('./index.ts')).dev({ dir, flags: program.opts(), terminal, signal }));
 }

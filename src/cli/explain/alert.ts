@@ -8,12 +8,11 @@ import { visible } from '#platform/terminal.ts';
 import { defaultDelayS } from '#plan/explain/problems/alerts.ts';
 
 export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
-  const group = program.command('alert').description('send problems to a webhook or by e-mail');
+  const group = program.command('alert');
   group
     .command('add <name>')
-    .description('add or replace a channel; read its URL from the terminal or stdin')
     .addOption(
-      new Option('--format <format>', 'what it gets').choices(['json', 'slack', 'ntfy', 'email'] as const).default('json' as const),
+      new Option('--format <format>', 'the kind of receiver').choices(['json', 'slack', 'ntfy', 'email'] as const).default('json' as const),
     )
     .option('--from <address>', 'sender of e-mails')
     .option('--to <address>', 'recipient of e-mails; repeat it for more', collect)
@@ -27,15 +26,14 @@ export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Arr
     });
   group
     .command('list')
-    .description('list the channels, without their URLs')
     .run((context) => list(context));
-  const command = (name: string, description: string) =>
-    group.command(name).description(description).addArgument(idArgument('alert-channel', '<name>'));
-  command('test', 'let the leading controller send a test').run(async (context, name) => {
+  const command = (name: string) =>
+    group.command(name).addArgument(idArgument('alert-channel', '<name>'));
+  command('test').run(async (context, name) => {
     const tested = await follow(context.ops.testAlertChannel({ name }), ({ message }) => context.terminal.err(`${visible(message)}\n`));
     return done(context, tested, 'accepted the test');
   });
-  command('delete', 'delete a channel and its URL').run(async (context, name) =>
+  command('delete').run(async (context, name) =>
     done(context, await context.ops.deleteAlertChannel({ name }), 'deleted'),
   );
 }

@@ -17,7 +17,6 @@ import { renderRecords, viewOf } from '#cli/output/view.ts';
 export function addDescribeCommand(program: Command): void {
   program
     .command('describe <kind> [ids...]')
-    .description('print records with their status, events and related records')
     .run((context, kind, ids) => describe(context, splitKind(kind, ids)));
 }
 

@@ -16,7 +16,6 @@ export const mostListed = 5000;
 export function addEventsCommand(program: Command): void {
   program
     .command('events')
-    .description('print events, newest last: of the last hours, or of a time range within 30 days')
     .addOption(new Option('-f, --follow', 'also print new events, until interrupted').conflicts(['since', 'until', 'notable']))
     .option(
       '--for <subject>',

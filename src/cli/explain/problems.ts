@@ -13,7 +13,6 @@ const tones = { critical: 'bad', warning: 'warn', notice: 'dim' } as const;
 export function addProblemsCommand(program: Command): void {
   program
     .command('problems')
-    .description('list what is wrong now; exit code 1 if a problem is critical')
     .option('--since <time>', 'list the problems since this time, or this long ago, with their ends: 2026-12-01T22:00:00Z, 12h')
     .option('--until <time>', 'list the problems until this time, or this long ago')
     .run(async (context, { since, until }) => {

@@ -18,7 +18,6 @@ import { problemText } from './problems.ts';
 export function addStatusCommand(program: Command): void {
   program
     .command('status')
-    .description('show nodes, services and problems')
     .run((context) => status(context));
 }
 

@@ -17,7 +17,6 @@ import { printLastOutput } from '#cli/logs/last-output.ts';
 export function addWhyCommand(program: Command): void {
   program
     .command('why <subject...>')
-    .description('show state, problems and next steps of SERVICE, service/ID, instance/ID, node/ID or job-run/SERVICE/RUN')
     .run(async (context, words) => why(context, await context.ops.completeName({ name: words.join('/'), orNode: true })));
 }
 

@@ -17,21 +17,18 @@ import { viewOf } from '#cli/output/view.ts';
 
 /** Adds the commands below `grant`. */
 export function addGrantCommands(program: Command): void {
-  const grant = program.command('grant').description('list, add and revoke the access of services to machines');
+  const grant = program.command('grant');
   grant
     .command('list')
-    .description('list all grants, and whether they cover their services')
     .run((context) => list(context));
   grant
     .command('add')
-    .description('show what stored services execute, and grant the access that they ask for')
     .argument('<services...>')
     .addOption(allowFlag())
     .addOption(laterFlag())
     .run((context, services, flags) => add(context, services, flags));
   grant
     .command('revoke')
-    .description('delete the grant of a service, and stop the instances that use it')
     .addArgument(idArgument('grant', '<grant>'))
     .addOption(yesFlag())
     .run((context, service, { yes }) => revoke(context, service, yes));

@@ -12,9 +12,7 @@ import { visible } from '#platform/terminal.ts';
 export function addImageCommands(program: Command, env: Environment): void {
   program
     .command('image')
-    .description('send images to nodes, without a registry')
     .command('push <image>')
-    .description("send an image of this machine's Docker to the nodes, and print its id for run.image")
     .option('--node <node>', 'only to this node; may be given more than once', collect)
     .run(async (context, image, { node: nodes }) => {
       const { terminal } = progressContext(context);

@@ -5,10 +5,9 @@ import { printResult, printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 export function addRegistryCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
-  const group = program.command('registry').description('manage logins for private registries');
+  const group = program.command('registry');
   group
     .command('login <host>')
-    .description('check and save a login; read its password from the terminal or stdin')
     .requiredOption('-u, --user <name>', 'user name at the registry')
     // Scripts for `docker login` have it.
     .addOption(new Option('--password-stdin').hideHelp())
@@ -26,7 +25,6 @@ export function addRegistryCommands(program: Command, stdin: () => Promise<Uint8
     });
   group
     .command('list')
-    .description('list the logins, without user names and passwords')
     .run(async (context) => {
       const logins = await context.ops.listLogins();
       const header = ['REGISTRY', 'STACK', 'UPDATED', 'BY'];
@@ -34,14 +32,12 @@ export function addRegistryCommands(program: Command, stdin: () => Promise<Uint8
     });
   group
     .command('test <host>')
-    .description('check that the registry still accepts a login')
     .option('--stack <stack>', 'the login of this stack')
     .run(async (context, registry, { stack }) => {
       printText(context, await context.ops.testLogin({ registry, stack }), (tested) => `login for ${loginTitle(tested)} accepted\n`);
     });
   group
     .command('logout <host>')
-    .description('delete a login')
     .option('--stack <stack>', 'the login of this stack')
     .run(async (context, registry, { stack }) => {
       const deleted = await context.ops.logoutRegistry({ registry, stack });

@@ -6,17 +6,15 @@ import { printTable, printText } from '#cli/output/result.ts';
 import type { TableRow } from '#cli/output/table.ts';
 
 export function addTlsCommands(program: Command): void {
-  const tls = program.command('tls').description('show the certificates of routes');
+  const tls = program.command('tls');
   tls
     .command('list')
-    .description('list each host on each ingress node, with the expiry of its certificate')
     .run(async (context) => {
       const header = ['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'PROBLEM'];
       printTable(context, await context.ops.listHostCertificates(), header, (row) => cellsOf(row, context.clock.now()));
     });
   tls
     .command('root')
-    .description('print the root certificate for routes with tls: internal')
     .run(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem));
 }
 

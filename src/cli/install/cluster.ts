@@ -14,12 +14,10 @@ const sshUser = ['--ssh-user <user>', 'user for SSH on nodes that `node add` did
 
 export function addClusterCommands(program: Command, env: Environment, stdin: () => Promise<Uint8Array>): void {
   const cluster = program
-    .command('cluster')
-    .description('back up or seal the cluster, and reconnect its nodes after a restore or a new address');
-  const withCa = (name: string, description: string) =>
+    .command('cluster');
+  const withCa = (name: string) =>
     cluster
       .command(name)
-      .description(description)
       .option('--ca-dir <dir>', "use this CA directory (default: that on the controllers' machines, as root)")
       .option(...sshUser);
   const placeOf = async (options: { caDir?: string; passphraseFile?: string; sshUser?: string }): Promise<CaPlace> => ({
@@ -27,8 +25,8 @@ export function addClusterCommands(program: Command, env: Environment, stdin: ()
     env,
     ca: options.caDir === undefined ? undefined : { dir: options.caDir, passphrase: await readPassphrase(env, options.passphraseFile) },
   });
-  withCa('backup', 'write the store, the CA and the master key to one encrypted file, for install --restore')
-    .argument('[file]', 'default: CLUSTER-TIME.age')
+  withCa('backup')
+    .argument('[file]', 'the file to write; by default CLUSTER-TIME.age')
     .option('--target <name>', 'also save it in this target for backups')
     .option('--passphrase-file <file>', 'with --ca-dir: file with the passphrase of the CA keys (PHOTONCLOUD_CA_PASSPHRASE)')
     .runDirect(async (context, file, options) => {
@@ -40,7 +38,7 @@ export function addClusterCommands(program: Command, env: Environment, stdin: ()
           context.terminal.out(`saved it in the target ${target}. To read it without the cluster: ${command} >${name}\n`);
       });
     });
-  withCa('recovery-key', 'replace the key that decrypts new backups, and print it once').runDirect(async (context, options) => {
+  withCa('recovery-key').runDirect(async (context, options) => {
     const { recoveryKeyText } = await import('#install/backup/backup-file.ts');
     await (await import('#install/backup/backup.ts')).replaceRecoveryKey(context, await placeOf(options), (key) =>
       printText(context, key, () => recoveryKeyText(key.recovery_key)),
@@ -54,7 +52,6 @@ export function addClusterCommands(program: Command, env: Environment, stdin: ()
 function addRestoreCommands(cluster: Command, env: Environment): void {
   cluster
     .command('reconnect')
-    .description('point all nodes at the first machine over SSH, after a restore or a change of its address')
     .argument('[hosts...]', '[USER@]HOST of machines that have joined after the backup')
     .option('--ip <address>', 'new address of the first machine (default: the configured one)', ipAddress)
     .option(...sshUser)
@@ -64,7 +61,6 @@ function addRestoreCommands(cluster: Command, env: Environment): void {
     });
   cluster
     .command('confirm-restore')
-    .description('continue with the restored state, and stop the instances that the backup does not know')
     .run(async (context) => {
       const result = await context.ops.confirmRestore();
       const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';

@@ -11,12 +11,12 @@ import { describeSinglePoints } from '#cli/output/single-points.ts';
 import { renderTable } from '#cli/output/table.ts';
 
 export function addControlPlaneCommands(program: Command, host: InstallHost, stdin: () => Promise<Uint8Array>): void {
-  const parent = program.command('control-plane').description('run etcd and a controller on three or five machines');
+  const parent = program.command('control-plane');
   const load = () => import('#install/control-plane/change.ts');
   const { env } = host;
-  const overSsh = (name: string, description: string) =>
-    parent.command(name).description(description).option('--ssh-user <user>', 'user for machines that `node add` has not added');
-  overSsh('add', 'add nodes to the control plane, as ingress nodes; the first time, move the embedded store to etcd')
+  const overSsh = (name: string) =>
+    parent.command(name).option('--ssh-user <user>', 'user for machines that `node add` has not added');
+  overSsh('add')
     .argument('<machine...>', 'address, node id or SSH destination')
     .option('--etcd <file>', 'program to copy to the new machines (default: their installed etcd)')
     .option('--no-ingress', 'do not give these machines the role ingress')
@@ -24,17 +24,16 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
     .runDirect(async (context, machines, options) =>
       showChange(context, (await load()).addMembers({ ...context, env }, machines, options)),
     );
-  overSsh('remove', "remove a machine from the control plane, and delete the CA's keys there; it stays a node")
+  overSsh('remove')
     .argument('<machine>', 'address, node id or SSH destination')
     .runDirect(async (context, machine, options) =>
       showChange(context, (await load()).removeMachine({ ...context, env }, machine, options)),
     );
-  overSsh('sync', 'give all members the current CA and certificates, after cert rotate-ca').runDirect(async (context, options) =>
+  overSsh('sync').runDirect(async (context, options) =>
     showChange(context, (await load()).addMembers({ ...context, env }, [], options)),
   );
   parent
     .command('list')
-    .description('list the machines of the control plane, and what would not survive the loss of one machine')
     .runDirect(async (context) => printMembers(context, await (await load()).readControlPlane(context)));
   parent
     .command('step', { hidden: true })

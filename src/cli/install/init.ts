@@ -48,11 +48,11 @@ export interface InitOptions extends CaOptions {
 /** Adds `init`. */
 export function addInitCommand(program: Command, env: Environment): void {
   caOptions(
-    program.command('init').description('create the cluster: its record, its CA, and the certificates and access rights of its store'),
+    program.command('init'),
   )
     .requiredOption(
       '--environment <name>',
-      'dev, stg, prod or test; determines the defaults of the mesh; dev also grants processes without a question',
+      'dev, stg, prod or test; determines the defaults of the service mesh; dev also grants processes without asking',
     )
     .option('--service-range <cidr>', `IPv4 network of the services' virtual addresses (default: ${defaultServiceRange})`)
     .addOption(new Option('--wireguard-range <cidr>', 'for install, which has created the interface').hideHelp())

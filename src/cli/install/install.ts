@@ -13,7 +13,6 @@ import { printExport } from '#cli/store/transfer.ts';
 export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost): void {
   program
     .command('install')
-    .description('make this machine a cluster under systemd, or repair its installation')
     .option('--ip <address>', 'address at which other machines reach this one (default: that of the default route)')
     .addOption(new Option('--interface <name>', 'use the address of this interface, such as tailscale0').conflicts('ip'))
     .addOption(
@@ -28,7 +27,7 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     .addOption(
       new Option(
         '--environment <name>',
-        'determines the defaults of the mesh; dev also grants processes without a question (default: prod)',
+        'determines the defaults of the service mesh; dev also grants processes without asking (default: prod)',
       ).choices(['dev', 'stg', 'prod', 'test']),
     )
     .option('--service-range <cidr>', "IPv4 network of the services' virtual addresses (default: a free one)")
@@ -37,7 +36,7 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
         // The backup has these settings.
         .conflicts(['allowFrom', 'environment', 'network', 'serviceRange', 'wireguardRange']),
     )
-    .option('--machines-are-off', 'with --restore: confirm that all previous machines are off, and restore their services and volumes here')
+    .option('--machines-are-off', 'with --restore: state that all previous machines are off, and restore their services and volumes here')
     .addOption(
       new Option(
         '--drill',
@@ -54,7 +53,6 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
     });
   program
     .command('uninstall')
-    .description('stop PhotonCloud on this machine, and remove its units, rules and containers')
     .option('--purge', 'also delete its data: volumes, store, keys and settings', false)
     .addOption(yesFlag())
     .runAlone(async (options) => (await import('#install/installer/uninstall.ts')).uninstall(host, options));

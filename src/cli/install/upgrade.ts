@@ -10,9 +10,8 @@ import { printResult } from '#cli/output/result.ts';
 export function addUpgradeCommand(program: Command, env: Environment): void {
   program
     .command('upgrade')
-    .description('install a release on all machines over SSH, one machine at a time')
     .argument('[files...]', 'packages of the release, one for each architecture')
-    .addOption(new Option('--rollback', 'return to the previous release').conflicts('finish'))
+    .addOption(new Option('--rollback', 'roll back to the previous release').conflicts('finish'))
     .option('--finish', 'raise the format of the cluster to that of the new release; no rollback is possible afterwards')
     .option('--ssh-user <name>', 'user on machines that node add did not add')
     .runDirect(async (context, files, { finish, rollback, sshUser }) => {

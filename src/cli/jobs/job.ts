@@ -17,10 +17,9 @@ import { followWait, printStoreEvent } from '#cli/output/wait.ts';
 
 /** Adds the commands below `job`. */
 export function addJobCommands(program: Command): void {
-  const job = program.command('job').description('start, list and stop runs of jobs, and show their output');
+  const job = program.command('job');
   job
     .command('run')
-    .description('start a run and wait for its end; exit code: that of the failed task, 124 deadline, 125 unknown, 130 stopped')
     .addArgument(idArgument('service', '<job>'))
     .option('--detach', 'do not wait', false)
     .option('--wait <timeout>', 'stop waiting after this time, with exit code 3; no limit by default', (text) =>
@@ -29,18 +28,15 @@ export function addJobCommands(program: Command): void {
     .runOnService((context, name, { detach, wait }) => start(context, name, detach, wait));
   job
     .command('list')
-    .description('list all jobs, or the runs of one job')
     .addArgument(idArgument('service', '[job]'))
     .run((context, name) => (name === undefined ? printJobs(context) : printRuns(context, name)));
   job
     .command('logs <run>')
-    .description('print the last output of a run, or of the newest run of a job')
     .option('--task <number>', 'print only the output of this task', wholeNumber)
     .option('-f, --follow', 'also print new output, until the run has ended', false)
     .runOnService((context, run, options) => (options.follow ? followLogs : printLogs)(context, { run, task: options.task }));
   job
     .command('stop <run>')
-    .description('stop a run')
     .addOption(waitFlag())
     .run((context, run, { wait }) => stop(context, run, wait));
 }

@@ -19,7 +19,6 @@ import { LogPrinter } from '#cli/logs/print.ts';
 export function addRunCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const command = program
     .command('run')
-    .description('run COMMAND once with the image, variables and volumes of SERVICE; the exit code is that of COMMAND')
     .addArgument(idArgument('service', '<service>'))
     .argument('[command...]');
   commandOptions(command, env)

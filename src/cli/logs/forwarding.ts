@@ -5,10 +5,9 @@ import { exitCodes } from '#model/core/errors.ts';
 import { visible } from '#platform/terminal.ts';
 
 export function addLogForwardingCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
-  const group = program.command('log-forwarding').description('send all logs to Loki or VictoriaLogs');
+  const group = program.command('log-forwarding');
   group
     .command('enable <url>')
-    .description("set or replace the receiver, after it has accepted a test line; the URL is that of Loki's push API")
     .option('--login <user>', 'use basic authentication; read the password from the terminal or stdin')
     .addOption(new Option('--bearer', 'use a bearer token; read it from the terminal or stdin').conflicts('login'))
     .option('--tenant <id>', 'tenant of Loki')
@@ -21,7 +20,6 @@ export function addLogForwardingCommands(program: Command, stdin: () => Promise<
     });
   group
     .command('status')
-    .description('show the receiver, and the nodes whose lines are missing or late; exit with 1 if there are any')
     .run(async (context) => {
       const status = await context.ops.logForwardingStatus();
       printText(context, status, ({ problems, receiver }) => {
@@ -32,7 +30,6 @@ export function addLogForwardingCommands(program: Command, stdin: () => Promise<
     });
   group
     .command('disable')
-    .description("stop sending logs, and delete the receiver's login")
     .run(async (context) =>
       printText(
         context,

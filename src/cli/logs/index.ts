@@ -9,10 +9,7 @@ import { LogPrinter } from './print.ts';
 
 export function addLogsCommand(program: Command): void {
   const command = program
-    .command('logs <subject...>')
-    .description(
-      'print the output of SERVICE, INSTANCE, stack/NAME, job-run/JOB/RUN, or of the programs of node/ID, merged by time; -o wide adds the time of each line',
-    );
+    .command('logs <subject...>');
   logOptions(command).run(async (context, names, options) =>
     logs(context, await Promise.all(names.map((name) => context.ops.completeName({ name }))), options),
   );
@@ -24,10 +21,10 @@ export function logOptions<Arguments extends unknown[]>(command: Command<Argumen
     .option('-f, --follow', 'also print new output, also of new instances, until interrupted', false)
     .option('--since <time>', 'print only output after this time, such as 10m or 2026-12-01T02:00:00Z, also of previous instances')
     .addOption(new Option('--until <time>', 'print only output before this time, also of previous instances').conflicts('follow'))
-    .option('-n, --tail <number>', 'print only the last lines of each instance', lineCount)
+    .option('-n, --tail <number>', 'print only this many last lines of each instance', lineCount)
     .option('-t, --timestamps', 'add the time of each line, as -o wide does', false)
     .option('--grep <text>', 'print only lines with this text, also of previous instances')
-    .option('--previous', 'print the output of instances of SERVICE that are gone', false);
+    .option('--previous', 'print the logs of instances that were replaced or removed', false);
 }
 
 type LogFlags = Omit<LogsInput, 'subjects'> & { timestamps: boolean };

@@ -15,7 +15,6 @@ import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from './volume
 export function addRebalanceCommand(program: Command): void {
   program
     .command('rebalance')
-    .description('move instances to nodes that have joined or returned')
     .argument('[services...]', 'move only these services')
     .addOption(new Option('--dry-run', 'show the steps, and change nothing').conflicts('wait'))
     .addOption(waitFlag())

@@ -10,11 +10,11 @@ import { printChange, printResult, printTable, printText } from '#cli/output/res
 import { showWait } from '#cli/output/wait.ts';
 
 export function pathsFlag() {
-  return new Option('--with-paths', 'also move directories of the machine, and external volumes');
+  return new Option('--with-paths', 'also move bind mounts and external volumes');
 }
 
 export function bandwidthFlag() {
-  return new Option('--bandwidth <size>', 'copy at most this much a second while the services run, such as 20M').argParser((text) => {
+  return new Option('--bandwidth <size>', 'copy at most this much per second while the services run, such as 20M').argParser((text) => {
     const bytes = parseBytes(text) ?? 0;
     if (bytes < 1024) throw new InvalidArgumentError('Expected a size from 1K, such as 20M.');
     return bytes;
@@ -36,7 +36,6 @@ export function moveInputOf(flags: { withPaths?: boolean; bandwidth?: number; de
 export function addMoveCommands(volume: Command): void {
   volume
     .command('move <name>')
-    .description('move a volume, or the data of SERVICE/SLOT, to another node, with the services that use it')
     .option('--to <node>', 'the node that gets the data')
     .addOption(pathsFlag())
     .addOption(bandwidthFlag())
@@ -44,7 +43,7 @@ export function addMoveCommands(volume: Command): void {
     .addOption(
       new Option(
         '--machine-is-off',
-        'confirm that the machine with the data is off, and use the outdated copy on the target, without the later writes',
+        'state that the machine with the data is off, and use the outdated copy on the target, without the later writes',
       ).conflicts(['withPaths', 'bandwidth', 'deleteAfter', 'cancel']),
     )
     .option('--detach', 'do not wait', false)
@@ -67,7 +66,6 @@ export function addMoveCommands(volume: Command): void {
   addCopyCommands(volume);
   volume
     .command('moves')
-    .description('list the moves that are under way, and those of the last day')
     .run(async (context) => {
       const header = ['DATA OF', 'FROM', 'TO', 'PHASE', 'COPIED', 'STOP', 'AGE', 'PROBLEM'];
       printTable(context, await context.ops.listMoves(), header, (move) => cellsOf(move, context.clock.now()));
@@ -77,7 +75,6 @@ export function addMoveCommands(volume: Command): void {
 function addCopyCommands(volume: Command): void {
   volume
     .command('choose <name>')
-    .description('continue with a diverged or outdated copy; the current copy stays, as an outdated one')
     .requiredOption('--node <node>', 'the node with that copy')
     .run(async (context, name, { node }) => {
       const started = await context.ops.chooseVolume({ name, node });
@@ -90,7 +87,6 @@ function addCopyCommands(volume: Command): void {
     });
   volume
     .command('copy <name> <new-name>')
-    .description('copy a diverged or outdated copy into a new volume, which a service can mount')
     .requiredOption('--node <node>', 'the node with that copy')
     .run(async (context, name, as, { node }) => {
       const started = await context.ops.copyVolume({ name, as, node });

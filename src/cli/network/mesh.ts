@@ -17,17 +17,16 @@ import { type Cell, renderTable, type TableRow } from '#cli/output/table.ts';
 
 /** Adds `mesh endpoints`, `mesh policies` and `mesh connections`. */
 export function addMeshCommands(program: Command, env: Environment): void {
-  const mesh = program.command('mesh').description('show calls on this machine');
+  const mesh = program.command('mesh');
   const verbs = [
-    ['endpoints', 'show the instances of a service that can be called, with protocol, latency and failures', meshEndpoints],
-    ['policies', 'show how calls from and to a service are secured, and by which rule', meshPolicies],
-    ['connections', 'list open connections from and to a service', meshConnections],
+    ['endpoints', meshEndpoints],
+    ['policies', meshPolicies],
+    ['connections', meshConnections],
   ] as const;
-  for (const [name, description, show] of verbs) {
+  for (const [name, show] of verbs) {
     mesh
       .command(name)
       .addArgument(idArgument('service', '<service>'))
-      .description(description)
       .option('--agent-config <file>', `configuration file of the agent on this machine; default ${defaultConfigFile}`)
       .run(
         (context, service, { agentConfig }) => show(context, service, { agentConfig, env }),

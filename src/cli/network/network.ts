@@ -13,9 +13,7 @@ const untested =
 export function addNetworkCommands(program: Command): void {
   program
     .command('network')
-    .description('route the addresses of containers between machines')
     .command('enable')
-    .description('connect the nodes by WireGuard, without restarting apps, and show which are connected')
     .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)
     .addOption(durationFlag('--wait <timeout>', 'how long to wait for the nodes', '1m'))
     .run(async (context, { wait: timeoutMs, wireguardRange: range }) => {

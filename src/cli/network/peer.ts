@@ -7,18 +7,15 @@ import type { Context } from '#cli/core/context.ts';
 import { printResult, printText } from '#cli/output/result.ts';
 
 export function addPeerCommands(program: Command): void {
-  const group = program.command('peer').description("let a person's device reach routes and the dashboard through WireGuard");
+  const group = program.command('peer');
   group
     .command('add <name>')
-    .description('add a device, and print its WireGuard configuration')
     .run((context, name) => add(context, name));
   group
     .command('list')
-    .description('list the nodes and devices of the WireGuard mesh')
     .run((context) => get(context, { kind: 'peer' }));
   group
     .command('delete <name>')
-    .description('end the access of a device')
     .run(async (context, name) => {
       printText(context, await context.ops.deleteDevice({ name }), () => `device ${name} deleted\n`);
     });

@@ -12,12 +12,11 @@ import { explainLive } from './mesh.ts';
 
 /** Adds `policy explain` and `policy suggest`. */
 export function addPolicyCommands(program: Command, env: Environment): void {
-  const policy = program.command('policy').description('explain and suggest policies for calls between services');
+  const policy = program.command('policy');
   policy
     .command('explain')
     .addArgument(idArgument('service', '<source>'))
     .addArgument(idArgument('service', '<target>'))
-    .description('show how a call is secured, whether it is allowed, and by which rules; * as source is a caller without an identity')
     .option('--live', 'ask the sidecars of this machine instead of evaluating the records', false)
     .option('--agent-config <file>', `with --live: configuration file of the agent on this machine; default ${defaultConfigFile}`)
     .run(
@@ -27,7 +26,6 @@ export function addPolicyCommands(program: Command, env: Environment): void {
     );
   policy
     .command('suggest')
-    .description('print the policies that allow the calls of the last day, for apply; then mesh_access: deny refuses only others')
     .run((context) => suggest(context));
 }
 

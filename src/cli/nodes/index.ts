@@ -18,33 +18,32 @@ import { addRebootCommand } from '#cli/reboots/reboot.ts';
 
 /** Adds `node` and its commands. `join` runs photoncloud-agent join. */
 export function addNodeCommands(program: Command, env: Environment, join: () => Promise<void>): void {
-  const parent = program.command('node').description('add, drain and remove machines');
+  const parent = program.command('node');
   parent
     .command('list')
-    .description('list the nodes')
     .option('--pending [machine]', 'list the machines that wait for an approval instead, or find one by its host name, key, id or address')
     .run((context, { pending }) =>
       pending === undefined ? get(context, { kind: 'node' }) : listPending(context, pending === true ? undefined : pending),
     );
   addJoinCommands(parent, env, join);
-  const command = (name: string, description: string) =>
-    parent.command(name).description(description).addArgument(idArgument('node', '<node>'));
-  command('label', 'set labels of a node with NAME=VALUE, and remove them with NAME-')
+  const command = (name: string) =>
+    parent.command(name).addArgument(idArgument('node', '<node>'));
+  command('label')
     .argument('<labels...>')
     .run((context, node, words) => label(context, node, words));
-  command('cordon', 'keep new instances away from a node; running ones stay').run(async (context, node) => {
+  command('cordon').run(async (context, node) => {
     printChange(context, await context.ops.cordonNode({ node }), {
       done: 'cordoned: it gets no new instances',
       already: 'is cordoned already',
     });
   });
-  command('uncordon', 'end a cordon or a drain').run(async (context, node) => {
+  command('uncordon').run(async (context, node) => {
     printChange(context, await context.ops.uncordonNode({ node }), { done: 'active again', already: 'is active already' });
   });
-  command('resume', 'let a suspended node write to the store again').run(async (context, node) => {
+  command('resume').run(async (context, node) => {
     printChange(context, await context.ops.resumeNode({ node }), { done: 'resumed: it may write again', already: 'is not suspended' });
   });
-  command('drain', 'move the instances of a node elsewhere, with their data')
+  command('drain')
     .addOption(waitFlag())
     .option('--force', 'even if many nodes are lost', false)
     .addOption(new Option('--leave-data', 'move no data: instances with data stay').conflicts(['withPaths', 'bandwidth', 'deleteAfter']))
@@ -53,10 +52,10 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
     .addOption(deleteAfterFlag())
     .run((context, node, { force, leaveData, wait, ...flags }) => drain(context, { node, force, leaveData, ...moveInputOf(flags) }, wait));
   addRebootCommand(parent);
-  command('leave', 'drain a node, wait until it is empty, revoke its certificates, and delete it')
+  command('leave')
     .addOption(durationFlag('--wait <timeout>', 'how long to wait until it is empty', '5m'))
     .run((context, node, { wait }) => leave(context, node, wait));
-  command('delete', 'revoke the certificates of a node, and delete it')
+  command('delete')
     .option('--force', 'even if its agent is running, or it has instances or data', false)
     .run(async (context, node, { force }) => printDeleted(context, await context.ops.deleteNode({ node, force })));
 }

@@ -33,42 +33,39 @@ function parseLabels(text: string): Labels {
 function newNodeOptions<A extends unknown[]>(command: Command<A>) {
   return command
     .option('--node <id>', 'id of the new node')
-    .option('--roles <roles>', 'roles of the new node, separated by commas', parseList)
+    .option('--roles <roles>', 'roles of the new node, separated by commas: ingress serves domains, builder builds from git', parseList)
     .option('--labels <labels>', 'labels of the new node, such as zone=a,disk=ssd', parseLabels)
     .option('--replace', 'replace a node that joined before and is not running', false);
 }
 
 /** Adds `add`, `token`, `join`, `approve` and `reject` to `node`. `join` runs photoncloud-agent join. */
 export function addJoinCommands(node: Command, env: Environment, join: () => Promise<void>): void {
-  newNodeOptions(node.command('add <hosts...>').description('install PhotonCloud on machines over SSH, each as [USER@]HOST, and join them'))
+  newNodeOptions(node.command('add <hosts...>'))
     .option('--release <file>', 'package for machines of another architecture; may be repeated', collect)
     .addOption(yesFlag('install missing packages without asking'))
     .runDirect(async (context, hosts, options) =>
       printAdded(context, await (await import('#install/installer/add-nodes.ts')).addNodes(context, hosts, { ...options, env })),
     );
-  const token = node.command('token').description('manage join tokens');
-  newNodeOptions(token.command('create').description('create a token, and print the command to run on the new machine'))
+  const token = node.command('token');
+  newNodeOptions(token.command('create'))
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '1h'))
     .option('--uses <number>', 'how many machines can join with the token', positiveNumber, 1)
     .run((context, { ttl, ...options }) => create(context, { ...options, ttlMs: ttl }));
   token
     .command('list')
-    .description('list the tokens, without their secrets')
     .run((context) => get(context, { kind: 'join-token' }));
   token
     .command('revoke <token>')
-    .description('revoke a token, so that no more machines can join with it')
     .run(async (context, id) => {
       const texts = { done: 'revoked: no more machines can join with it', already: 'is revoked already' };
       printChange(context, await context.ops.revokeToken({ token: id }), texts);
     });
   node
     .command('join [arguments...]')
-    .description('join this machine to the cluster, with the arguments of photoncloud-agent join')
     .helpOption(false)
     .allowUnknownOption()
     .action(join);
-  newNodeOptions(node.command('approve <machine>').description('approve a machine that asks to join without a token'))
+  newNodeOptions(node.command('approve <machine>'))
     .option('--key <sha256>', 'only if it has this key, which the machine has printed')
     .run(async (context, machine, options) => {
       const result = await context.ops.approveMachine({ machine, ...options });
@@ -76,7 +73,6 @@ export function addJoinCommands(node: Command, env: Environment, join: () => Pro
     });
   node
     .command('reject <machine>')
-    .description('reject a machine that asks to join')
     .run(async (context, machine) => {
       printChange(context, await context.ops.rejectMachine({ machine }), { done: 'rejected', already: 'is rejected already' });
     });

@@ -27,7 +27,6 @@ const ofNewRun = ['all', 'ifRequired', 'dryRun', 'wait'];
 export function addRebootCommand(parent: Command): void {
   parent
     .command('reboot')
-    .description('drain, reboot and uncordon machines, one after another; data stays on its machine')
     .argument('[nodes...]')
     .option('--all', 'all nodes', false)
     .option('--if-required', 'only those with a pending reboot', false)

@@ -25,7 +25,6 @@ export function addApplyCommands(program: Command, stdin: () => Promise<Uint8Arr
   };
   program
     .command('apply')
-    .description('create or update records from YAML or JSON documents: {kind: Service, ...fields}')
     .addOption(fileOption())
     .option('--dry-run', 'show the changes without writing them', false)
     .addOption(allowFlag())
@@ -40,7 +39,6 @@ export function addApplyCommands(program: Command, stdin: () => Promise<Uint8Arr
     });
   program
     .command('diff')
-    .description('show what apply would change, and what the controller would then do')
     .addOption(fileOption())
     .run(async (context, { file }) => {
       const preview = await context.ops.diffDocuments({ sources: await read(file) });

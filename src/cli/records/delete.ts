@@ -11,8 +11,7 @@ import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 export function addDeleteCommand(program: Command): void {
   program
     .command('delete <kind> [ids...]')
-    .description('delete records')
-    .option('--force', 'also delete records of controllers and agents, and records that the cluster still needs', false)
+    .option('--force', 'delete even records of controllers and agents, and records that the cluster still needs', false)
     .addOption(waitFlag())
     .run(async (context, kind, ids, { force, wait }) => {
       const deleted = await context.ops.deleteRecords({ ...splitKind(kind, ids), force });

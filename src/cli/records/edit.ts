@@ -23,8 +23,7 @@ const addressTimeoutMs = 90_000;
 export function addEditCommand(program: Command, env: Environment): void {
   program
     .command('edit <kind> [id]')
-    .description('edit a record in $EDITOR')
-    .option('--force', 'also edit records of controllers and agents', false)
+    .option('--force', 'edit even records of controllers and agents', false)
     .addOption(allowFlag())
     .addOption(laterFlag())
     .run((context, first, second, { force, ...flags }) => {

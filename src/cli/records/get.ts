@@ -10,7 +10,6 @@ import { printRecords } from '#cli/output/view.ts';
 export function addGetCommand(program: Command): void {
   program
     .command('get <kind> [ids...]')
-    .description('print records')
     .run((context, kind, ids) => get(context, splitKind(kind, ids)));
 }
 

@@ -16,10 +16,9 @@ function revision(value: string): number {
 export function addPutCommand(program: Command, stdin: () => Promise<Uint8Array>): void {
   program
     .command('put <kind> [id]')
-    .description('write one record, from a file or stdin')
     .option('-f, --file <file>', 'JSON or YAML', '-')
     .option('--expect <mod_revision>', 'fail if the record has changed since this revision', revision)
-    .option('--force', 'write the record exactly as given, including fields and kinds of controllers and agents', false)
+    .option('--force', 'write the record exactly as given, even fields and kinds of controllers and agents', false)
     .addOption(allowFlag())
     .addOption(laterFlag())
     .run(async (context, name, id, { expect, file, force, ...flags }) => {

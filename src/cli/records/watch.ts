@@ -16,7 +16,6 @@ import { printStoreEvent } from '#cli/output/wait.ts';
 export function addWatchCommand(program: Command): void {
   program
     .command('watch <kind> [ids...]')
-    .description('print records, then every change until interrupted')
     .run((context, kind, ids) => watch(context, splitKind(kind, ids)));
 }
 

@@ -23,7 +23,6 @@ const backupFollows = 'The controllers write a backup within five minutes. Earli
 export function addRotateKeyCommand(secret: Command): void {
   secret
     .command('rotate-key')
-    .description('replace the master key, and encrypt all secrets again')
     .option('--to-disk', 'after cluster seal: keep the new key on the disks of the controllers', false)
     .option(...keyIsLost)
     .option(...keyIsStolen)
@@ -37,13 +36,11 @@ export function addRotateKeyCommand(secret: Command): void {
 export function addSealCommands(cluster: Command, stdin: () => Promise<Uint8Array>): void {
   cluster
     .command('seal')
-    .description(`replace the master key by one that is on no disk, and print its ${shareCount} shares`)
     .option(...keyIsLost)
     .option(...keyIsStolen)
     .run((context, options) => seal(context, options.keyIsLost, options.keyIsStolen));
   cluster
     .command('unseal')
-    .description('give shares of the master key to the controllers, at a prompt or on standard input')
     .run((context) => unseal(context, stdin));
 }
 

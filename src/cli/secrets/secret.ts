@@ -39,52 +39,47 @@ const effects: Readonly<Record<Effect, string>> = {
   later: 'only new instances get the new value',
 };
 
-const commandOn = (secrets: Command, name: string, description: string) =>
-  secrets.command(name).description(description).argument('<secret>').addOption(stackFlag());
+const commandOn = (secrets: Command, name: string) =>
+  secrets.command(name).argument('<secret>').addOption(stackFlag());
 
 /** Adds the commands below `secret`. */
 export function addSecretCommands(program: Command, host: SecretHost): void {
-  const secrets = program.command('secret').description('manage passwords, keys and other secrets of services');
-  const command = (name: string, description: string) => commandOn(secrets, name, description);
+  const secrets = program.command('secret');
+  const command = (name: string) => commandOn(secrets, name);
   addValueCommands(secrets, host);
   secrets
     .command('list')
-    .description('list the secrets, and the services that use them')
     .option('--stack <stack>', 'only those of this stack')
     .run(async (context, { stack }) =>
       printVersions(context, await context.ops.listSecrets({ stack }), ['NAME', 'STACK'], (one) => [one.name, one.stack ?? '']),
     );
-  command('show', 'print the value of a secret; the audit records it')
+  command('show')
     .argument('[version]', 'a version from secret history')
     .run(async (context, name, version, { stack }) => {
       const found = await context.ops.showSecret({ name, stack, version });
       printResult(context, found, ({ value }) => host.streams.stdout.write(Buffer.from(value, 'base64')));
     });
-  command('history', 'list the versions of a secret, the current one first').run(async (context, name, { stack }) =>
+  command('history').run(async (context, name, { stack }) =>
     printVersions(context, await context.ops.secretHistory({ name, stack }), [], () => []),
   );
-  command('delete', 'delete a secret with all its versions; refused while a service uses it').run(async (context, name, { stack }) =>
+  command('delete').run(async (context, name, { stack }) =>
     printDeleted(context, await context.ops.deleteSecret({ name, stack })),
   );
   secrets
     .command('public-key')
-    .description("print the cluster's public key, a recipient for age")
     .run(async (context) => printText(context, await context.ops.readPublicKey(), ({ public_key: key }) => `${key}\n`));
   addRotateKeyCommand(secrets);
 }
 
 function addValueCommands(secrets: Command, host: SecretHost): void {
-  const command = (name: string, description: string) =>
-    commandOn(secrets, name, description)
+  const command = (name: string) =>
+    commandOn(secrets, name)
       .option('--from-file <file>', 'read the value from a file, or from stdin with -')
       .addOption(new Option('--generate', 'use 48 random hex digits').conflicts('fromFile'))
       // Commander would print them.
       .allowExcessArguments();
-  for (const [verb, description] of [
-    ['create', 'create a secret'],
-    ['set', 'create or change a secret, and update the services that use it'],
-  ] as const)
-    command(verb, description)
+  for (const verb of ['create', 'set'] as const)
+    command(verb)
       .addOption(allowFlag())
       .addOption(waitFlag())
       .run(async (context, name, { allowHostAccess, stack, wait, ...source }, { args }) => {
@@ -97,7 +92,7 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
         printWriteErrors(context.terminal, written);
         return finishWrite(context, written, wait);
       });
-  command('encrypt', 'print a manifest of a secret that only the controllers can decrypt').run(async (context, name, source, { args }) => {
+  command('encrypt').run(async (context, name, source, { args }) => {
     const content = await readContent(context, host, { ...source, args, name });
     // The ciphertext has the limit of a value, and is a little longer.
     const largest = largestSecretBytes - 1024;

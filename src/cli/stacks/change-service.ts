@@ -16,13 +16,13 @@ export async function changeServiceFrom(context: Context, input: ChangeInput, fl
   return deploy(context, undefined, (consent) => context.ops.changeService({ ...input, service, ...consent }), deployFlags(flags));
 }
 
-const command = (group: Command, name: string, description: string) =>
-  group.command(name).description(description).argument('<service>').addOption(allowFlag()).addOption(waitFlag());
+const command = (group: Command, name: string) =>
+  group.command(name).argument('<service>').addOption(allowFlag()).addOption(waitFlag());
 const removing = (keys: readonly string[]): Record<string, null> => Object.fromEntries(keys.map((key) => [key, null]));
 
 export function addChangeCommands(program: Command, stdin: StackHost['stdin']): void {
-  const env = program.command('env').description('change the environment variables of one service');
-  command(env, 'set', 'set an environment variable of a service; the value comes from a prompt or stdin')
+  const env = program.command('env');
+  command(env, 'set')
     .argument('<name>')
     // Commander would print them.
     .allowExcessArguments()
@@ -30,12 +30,12 @@ export function addChangeCommands(program: Command, stdin: StackHost['stdin']): 
       const value = await readValue(context, { args, isName: true, name, stdin, usage: `photoncloud-ctl env set ${service} NAME` });
       return changeServiceFrom(context, { service, variables: { [name]: value } }, flags);
     });
-  command(env, 'unset', 'remove environment variables; a service of a stack gets the values of its compose files again')
+  command(env, 'unset')
     .argument('<name...>')
     .run((context, service, names, flags) => changeServiceFrom(context, { service, variables: removing(names) }, flags));
 
-  const domain = program.command('domain').description('give services host names, and check their DNS');
-  command(domain, 'add', 'route a host name to a service, and check its DNS')
+  const domain = program.command('domain');
+  command(domain, 'add')
     .argument('<host>')
     .option('--port <port>', 'the port of the app (default: that of its other domains, or its only one)', positiveNumber)
     .run(async (context, service, given, { port, ...flags }) => {
@@ -44,12 +44,11 @@ export function addChangeCommands(program: Command, stdin: StackHost['stdin']): 
       if (code === exitCodes.done) context.terminal.err(`${(await context.ops.checkDomain({ host })).message}\n`);
       return code;
     });
-  command(domain, 'remove', 'remove the routes of a host name from a service')
+  command(domain, 'remove')
     .argument('<host>')
     .run((context, service, host, flags) => changeServiceFrom(context, { service, domains: removing([host.toLowerCase()]) }, flags));
   domain
     .command('check <host>')
-    .description('check whether the DNS leads a host name to a public address of the ingress nodes')
     .run(async (context, host) => {
       const check = await context.ops.checkDomain({ host: host.toLowerCase() });
       printText(context, check, ({ message }) => `${message}\n`);

@@ -14,14 +14,14 @@ export function composeOptions<Arguments extends unknown[]>(command: Command<Arg
   return command
     .option('-f, --file <file>', 'compose file; may be given more than once, and later ones override earlier ones', collect)
     .addOption(asInSwarm.argParser(collect))
-    .option('--env-file <file>', 'file with variables, instead of .env beside the compose file; may be given more than once', collect)
+    .option('--env-file <file>', 'file with environment variables, instead of .env beside the compose file; may be given more than once', collect)
     .option('--profile <name>', 'also use the services of this profile; may be given more than once', collect);
 }
 
 /** Adds the commands below `compose`, which need no store.  */
 export function addComposeCommands(program: Command, { env, terminal }: { env: Environment; terminal: Terminal }): void {
-  const compose = program.command('compose').description('use compose files');
-  composeOptions(compose.command('convert').description('print the records for compose files, for apply; needs no store'))
+  const compose = program.command('compose');
+  composeOptions(compose.command('convert'))
     .option('--stack <name>', 'print the records of this stack, with the names that stack deploy gives them')
     .runAlone(async ({ stack, ...flags }) => {
       // Loaded on demand: the schema of compose files is large.

@@ -166,14 +166,12 @@ async function approve(context: Context, stack: string, commit: string, flags: G
 export function addFollowingCommands(stacks: Command): void {
   stacks
     .command('pause <stack>')
-    .description('stop deploying new commits')
     .run(async (context, stack) => {
       await context.ops.pauseStack({ stack });
       printText(context, { stack }, () => `${stack} is paused; to continue: photoncloud-ctl stack resume ${stack}\n`);
     });
   stacks
     .command('resume <stack>')
-    .description('deploy the latest commit, even if it has failed before, and follow the repository again')
     .addOption(waitFlag())
     .run(async (context, stack, { wait }) => {
       const request = await context.ops.resumeStack({ stack });
@@ -186,13 +184,11 @@ export function addFollowingCommands(stacks: Command): void {
     });
   stacks
     .command('approve <stack> <commit>')
-    .description('grant the host access that a commit waits for, deploy it, and wait for that')
     .addOption(allowFlag())
     .addOption(laterFlag())
     .run((context, stack, commit, flags) => approve(context, stack, commit, flags));
   stacks
     .command('webhook <stack>')
-    .description('print the URL and the secret for a webhook of GitHub, GitLab or Gitea')
     .option('--rotate', 'replace the secret', false)
     .run(async (context, stack, { rotate }) => {
       const webhook = await context.ops.stackWebhook({ stack, rotate });
@@ -202,7 +198,6 @@ export function addFollowingCommands(stacks: Command): void {
     });
   stacks
     .command('disconnect <stack>')
-    .description('stop following the repository, and delete its credentials; the services stay')
     .run(async (context, stack) => {
       const changed = await context.ops.disconnectStack({ stack });
       if (!changed) throw new PhotonError('not_found', `the stack ${stack} follows no repository`);

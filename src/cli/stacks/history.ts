@@ -15,7 +15,6 @@ import { composeOptions } from './compose.ts';
 export function addStackHistory(stacks: Command, env: Environment): void {
   stacks
     .command('history <stack>')
-    .description('list the last 20 deployments of a stack')
     .run(async (context, stack) => {
       printTable(context, await context.ops.stackHistory({ stack }), ['NUMBER', 'AGE', 'BY', 'STATE', 'FROM', 'CHANGED'], (one) => [
         String(one.number),
@@ -26,7 +25,7 @@ export function addStackHistory(stacks: Command, env: Environment): void {
         listed([...(one.services ?? []), ...(one.dropped ?? [])].map((name) => name.replace(`${stack}-`, ''))),
       ]);
     });
-  composeOptions(stacks.command('diff <stack>').description('show what has changed in the files and variables of a stack'))
+  composeOptions(stacks.command('diff <stack>'))
     .argument('[from]', 'the number of a deployment; by default the one before the latest', positiveNumber)
     .argument('[to]', 'the number of another one; by default the latest', positiveNumber)
     .option('--local', 'compare the latest deployment, or FROM, with the files in this directory; -f implies it', false)
@@ -41,7 +40,6 @@ export function addStackHistory(stacks: Command, env: Environment): void {
     });
   stacks
     .command('export <stack> [dir]')
-    .description('write the files and variables of a stack to a new directory, for Docker Compose; by default to ./STACK')
     .option('--deployment <number>', 'export this deployment instead of the latest', positiveNumber)
     .run(async (context, stack, given, { deployment }) => {
       const { writeProject } = await import('./write-project.ts');

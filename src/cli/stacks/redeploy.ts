@@ -28,13 +28,13 @@ export const deployFlags = ({ wait, allowHostAccess }: Flags) => ({ allowHostAcc
 
 /** Adds these commands below `stack`. */
 export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): void {
-  const command = (name: string, description: string) =>
-    stacks.command(name).description(description).argument('<stack>').addOption(allowFlag()).addOption(waitFlag());
-  command('edit', 'edit a file of the latest deployment in $EDITOR, and deploy it')
+  const command = (name: string) =>
+    stacks.command(name).argument('<stack>').addOption(allowFlag()).addOption(waitFlag());
+  command('edit')
     .argument('[name]', 'a path from the first compose file, such as .env; by default that compose file')
     .addOption(pruneFlag())
     .run((context, stack, file, flags) => edit(context, { stack, file, prune: flags.prune }, flags, editorOf(env)));
-  command('set-env', 'set a variable of the compose files in the cluster, and deploy it; the value comes from a prompt or stdin')
+  command('set-env')
     .argument('<name>')
     // Commander would print them.
     .allowExcessArguments()
@@ -43,13 +43,13 @@ export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): vo
       const value = await readValue(context, { args, isName: isVariableName(name), name, stdin, usage });
       return setVariable(context, stack, { [name]: value }, flags);
     });
-  command('unset-env', 'remove variables that are set in the cluster, and deploy without them')
+  command('unset-env')
     .argument('<name...>')
     .run((context, stack, names, flags) => setVariable(context, stack, Object.fromEntries(names.map((name) => [name, null])), flags));
-  command('rollback', 'deploy the files and images of a previous deployment; the variables of the cluster stay')
+  command('rollback')
     .option('--to <number>', 'a number from stack history; by default it undoes the last change of a service', positiveNumber)
-    .option('--restore-env <name>', 'also give this variable the value that it had then; may be given more than once', collect)
-    .addOption(new Option('--restore-all-env', 'also restore all variables that have changed since').conflicts('restoreEnv'))
+    .option('--restore-env <name>', 'also give this environment variable the value that it had then; may be given more than once', collect)
+    .addOption(new Option('--restore-all-env', 'also restore all environment variables that have changed since').conflicts('restoreEnv'))
     .addOption(pruneFlag())
     .run((context, stack, { prune, restoreAllEnv, restoreEnv, to, ...flags }) =>
       deploy(

@@ -137,7 +137,7 @@ test('stack logs has the output of a job that has ended', async () => {
 
 test("Compose's names for the commands of a stack lead to ours", async () => {
   await assert.rejects(ctl(testContext(), 'stack', 'up', '-d', 'shop'), { exitCode: 2, next: /stack deploy STACK/ });
-  await assert.rejects(ctl(testContext(), 'stack', 'ps'), { exitCode: 2, next: /stack status STACK/ });
+  await assert.rejects(ctl(testContext(), 'stack', 'down'), { exitCode: 2, next: /stack delete STACK/ });
 });
 
 test('run gives a deployer no input, and says so', async () => {

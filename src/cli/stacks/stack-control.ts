@@ -11,24 +11,23 @@ import { logOptions, logs } from '#cli/logs/index.ts';
 import { finishChanges } from '#cli/apps/rollout.ts';
 
 const verbs = [
-  ['stop', 'stop the services of a stack; their records and data stay', 'stopStack', 'stopping', 'is stopped already'],
-  ['start', 'start the stopped services of a stack', 'startStack', 'starting', 'is not stopped'],
-  ['restart', 'replace the instances of a stack', 'restartStack', 'restarting', 'was restarted meanwhile'],
+  ['stop', 'stopStack', 'stopping', 'is stopped already'],
+  ['start', 'startStack', 'starting', 'is not stopped'],
+  ['restart', 'restartStack', 'restarting', 'was restarted meanwhile'],
 ] as const;
 
 /** Adds these commands below `stack`. */
 export function addStackControl(stacks: Command): void {
-  for (const [name, description, operation, done, already] of verbs)
+  for (const [name, operation, done, already] of verbs)
     stacks
       .command(`${name} <stack> [service...]`)
-      .description(description)
       .addOption(waitFlag())
       .run(async (context, stack, services, { wait }) => {
         const results = await shown(context, context.ops[operation]({ stack, services }));
         return finishChanges(context, results, ({ changed }) => (changed ? done : already), wait);
       });
   const ofBuild = new Option('--build [commit]', 'print the log of the last build in the cluster, or of the build of this commit');
-  logOptions(stacks.command('logs <stack> [service...]').description('print the output of a stack, merged by time'))
+  logOptions(stacks.command('logs <stack> [service...]'))
     .addOption(ofBuild.conflicts(['since', 'until', 'tail', 'grep', 'previous', 'timestamps']))
     .run(async (context, stack, services, { build, ...options }) => {
       if (build !== undefined) {
@@ -43,7 +42,6 @@ export function addStackControl(stacks: Command): void {
     });
   stacks
     .command('env <stack> [service...]')
-    .description('print the variables of a stack with their values; needs the role deployer, and is audited')
     .run(async (context, stack, services) => {
       printResult(context, await shown(context, context.ops.stackVariables({ stack, services })), (found) => {
         const lines = found.flatMap(({ service, variables }) => [`# ${service}`, ...Object.entries(variables).map((one) => one.join('='))]);

@@ -24,28 +24,17 @@ import { addStackHistory } from './history.ts';
 import { addStackRedeploy, type StackHost } from './redeploy.ts';
 import { addStackControl } from './stack-control.ts';
 
-/** What Docker Compose and Swarm call our commands. They only lead to ours, because their options differ. */
-const otherNames = {
-  up: 'photoncloud-ctl stack deploy STACK',
-  ps: 'photoncloud-ctl stack status STACK',
-  down: 'photoncloud-ctl stack delete STACK',
-  rm: 'photoncloud-ctl stack delete STACK',
-  ls: 'photoncloud-ctl stack list',
-};
-
 /** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
 export function addStackCommands(program: Command, host: StackHost): void {
   const { env } = host;
-  const stacks = program.command('stack').description('deploy compose files, and manage what they started');
+  const stacks = program.command('stack');
   addDeploy(stacks, host);
   addPull(stacks);
   stacks
     .command('list')
-    .description('list all stacks')
     .run((context) => list(context));
   stacks
     .command('status <stack>')
-    .description('show the services of a stack, and what they wait for')
     .run((context, stack) => status(context, stack));
   addStackHistory(stacks, env);
   addStackRedeploy(stacks, host);
@@ -53,24 +42,15 @@ export function addStackCommands(program: Command, host: StackHost): void {
   addStackControl(stacks);
   stacks
     .command('hand-back <stack>')
-    .description('delete a stack, and start the containers of Docker Compose that it has replaced; the data stays')
     .option('--force', 'even if the stack or the place of its data has changed since the takeover', false)
     .run(async (context, stack, { force }) => {
       printResult(context, await context.ops.handBackStack({ stack, force }), () => undefined);
       return showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'returned' }), forEverMs);
     });
-  for (const [theirs, ours] of Object.entries(otherNames))
-    stacks
-      .command(`${theirs} [words...]`, { hidden: true })
-      .allowUnknownOption()
-      .action(() => {
-        throw new PhotonError('invalid_argument', `there is no command stack ${theirs}`, { next: `Use: ${ours}` });
-      });
   stacks
     .command('delete <stack>')
-    .description('stop and delete the services of a stack; the data in their volumes stays')
     .addOption(yesFlag())
-    .option('--purge', 'delete the history and the variables that have stayed with its data, after you have deleted that', false)
+    .option('--purge', 'also delete its history and environment variables; first delete its data', false)
     .addOption(waitFlag())
     .run(async (context, stack, { purge, wait, yes }) => {
       const { terminal } = progressContext(context);
@@ -84,7 +64,7 @@ export function addStackCommands(program: Command, host: StackHost): void {
 }
 
 function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
-  gitOptions(composeOptions(stacks.command('deploy <stack>').description('create or update the services of compose files')))
+  gitOptions(composeOptions(stacks.command('deploy <stack>')))
     .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
@@ -136,7 +116,6 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
 function addPull(stacks: Command): void {
   stacks
     .command('pull <stack> [service...]')
-    .description('update services to the images that their tags name now, also databases and services with a grant')
     .addOption(allowFlag())
     .addOption(waitFlag())
     .run((context, stack, services, { wait, ...flags }) => {

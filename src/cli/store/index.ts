@@ -10,13 +10,12 @@ import { type DirectRole, directRoles } from '#plan/access/access-roles.ts';
 
 /** Adds `store`. Loads its commands on demand: they need the etcd client, which is most of ctl's code and not needed for --help. */
 export function addStoreCommands(program: Command, env: Environment): void {
-  const store = program.command('store').description('secure, back up, move and maintain the store');
+  const store = program.command('store');
   addMovingCommands(store);
   addUpkeepCommands(store);
   caOptions(
     store
-      .command('secure')
-      .description('require client certificates, and give each client only the rights that it needs; run it again to repair them'),
+      .command('secure'),
   )
     .option('--out <dir>', 'directory for the files of the etcd members', './etcd-tls')
     .option('--member-dir <dir>', 'directory of these files on the machines of the store (default for etcd: /etc/etcd/tls)')
@@ -28,15 +27,14 @@ export function addStoreCommands(program: Command, env: Environment): void {
     });
   caOptions(
     store
-      .command('credentials')
-      .description("create or renew an operator's certificate for the store, and the configuration file that names it"),
+      .command('credentials'),
   )
-    .option('--name <name>', 'name of the person, if several have certificates', operatorName)
+    .option('--name <name>', 'name of the user, if several have certificates', operatorName)
     .option('--out <dir>', 'directory for the files (default: that of the configuration file in use)')
     .addOption(durationFlag('--ttl <duration>', 'how long the certificate is valid', '365d'))
     .addOption(new Option('--role <role>', 'operator or admin (default: the current role, or operator)').argParser(parseDirectRole))
-    .option('--revoke', 'remove the access of this person', false)
-    .option('--list', 'list all people with their roles, and change nothing', false)
+    .option('--revoke', 'remove the access of this user', false)
+    .option('--list', 'list all users with their roles, and change nothing', false)
     .runDirect(async (context, { ttl, ...options }) => {
       const { storeCredentials } = await import('./credentials.ts');
       return storeCredentials(context, { ...options, ca: await sourceOf(options, env), lifetimeMs: ttl });
@@ -57,21 +55,18 @@ function addMovingCommands(store: Command): void {
   const force = '--force';
   store
     .command('export <path>')
-    .description('write all keys to a file, or to a directory in which each record is a file')
     .runOnStore(async (context, path) => printExport(context, path, await (await moving()).exportStore(context.connection, path)));
   store
     .command('import <path>')
-    .description('restore an export into an empty store')
-    .option(force, 'also write into a store that has keys', false)
+    .option(force, 'write even if the store has keys', false)
     .runOnStore(async (context, path, { force }) =>
       printSummary(context, `written to ${context.endpoints.join(', ')}`, await (await moving()).importStore(context, path, force)),
     );
   store
     .command('copy')
-    .description('copy all keys of a store into an empty one')
     .option('--from <urls>', 'endpoints of the source (default: the store in use)')
     .requiredOption('--to <urls>', 'endpoints of the target')
-    .option(force, 'also write into a store that has keys', false)
+    .option(force, 'write even if the store has keys', false)
     .runOnStore((context, options) => copyStore(context, options));
 }
 
@@ -79,16 +74,13 @@ function addUpkeepCommands(store: Command): void {
   const loadMaintenance = () => import('./maintenance.ts');
   store
     .command('status')
-    .description('show version, size and state of each endpoint')
     .runOnStore(async (context) => (await loadMaintenance()).storeStatus(context));
   store
     .command('compact')
-    .description('delete the history before a revision (default: all history)')
     .argument('[revision]', 'revision, as store status prints it', parseRevision)
     .runOnStore(async (context, revision) => (await loadMaintenance()).compactStore(context, revision));
   store
     .command('defrag')
-    .description('return free space to the disk, one endpoint after another')
     .runOnStore(async (context) => (await loadMaintenance()).defragmentStore(context));
 }
 

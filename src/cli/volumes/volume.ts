@@ -19,28 +19,23 @@ import { addMoveCommands } from '#cli/moves/volume-move.ts';
 
 export function addVolumeCommands(program: Command): void {
   const volume = program
-    .command('volume')
-    .description('show volumes with their size and services, move or release them, and delete their data');
+    .command('volume');
   volume
     .command('list')
-    .description('list the volumes of all nodes')
     .run((context) => print(context, context.ops.listVolumes(), (rows) => tableOf(rows, context)));
   volume
     .command('show <name>')
-    .description('show where a volume has data, and what uses it')
     .run((context, name) =>
       print(context, context.ops.showVolume({ name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
     );
   addMoveCommands(volume);
   volume
     .command('bind <slot> <node>')
-    .description('let SERVICE/SLOT start on a node with data that no record names, as after a restore')
     .run(async (context, slot, node) => {
       printText(context, await context.ops.bindVolume({ slot, node }), () => `volume/${slot} bound to ${node}\n`);
     });
   volume
     .command('release <slots...>')
-    .description('let the next instance of each SERVICE/SLOT start on any node, without its data; the data stays')
     .run(async (context, slots) => {
       const released = await context.ops.releaseVolumes({ slots });
       printDeleted(context, released);
@@ -48,7 +43,6 @@ export function addVolumeCommands(program: Command): void {
     });
   volume
     .command('start-empty <slots>')
-    .description('start without the missing data of SERVICE, SERVICE/SLOT, or a PATH from install --restore; deletes no file')
     .run(async (context, slots) => {
       printResult(context, await context.ops.startEmpty({ slots }), ({ last_backup: last, node_id: node, volumes }) => {
         context.terminal.out(
@@ -62,7 +56,6 @@ export function addVolumeCommands(program: Command): void {
     });
   volume
     .command('delete <name>')
-    .description('delete a volume with its data; refused while a service uses it')
     .option('--node <node>', 'only on this node')
     .addOption(yesFlag())
     .run(async (context, name, { node, yes }) => {

@@ -46,6 +46,10 @@ export type Unit = UnitProgram | typeof wireguardUnit;
 /** The programs that people start: each has a link in /usr/bin. */
 export const linkedPrograms = ['photoncloud-ctl', 'photoncloud-agent'] as const;
 
+/** The short name of photoncloud-ctl. Its symlink belongs to no package, so that it never replaces another program of that name. */
+export const shortName = 'pcctl';
+export const shortLink = { path: `/usr/bin/${shortName}`, target: `${installPaths.current}/photoncloud-ctl` } as const;
+
 export const installPorts = {
   store: 2379,
   storePeers: 2380,

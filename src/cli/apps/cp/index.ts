@@ -7,8 +7,7 @@ import type { Streams } from '#cli/apps/debug.ts';
 export function addCopyCommand(program: Command, streams: Streams): void {
   program
     .command('cp <path> <destination>')
-    .description('copy files from or to SERVICE:PATH or INSTANCE:PATH; - is a tar archive on stdin or stdout')
-    .option('-L, --follow-link', 'if the source is a link, copy what it leads to', false)
+    .option('-L, --follow-link', 'if the source is a symlink, copy its target', false)
     .option('--index <number>', 'use this replica, from 1; default: from the first, and to all', positiveNumber)
     .run(async (context, source, destination, { followLink, index }) => {
       const [from, to] = [source, destination].map(remoteOf);

@@ -35,7 +35,6 @@ interface DoctorOptions extends AgentOptions {
 export function addDoctorCommand(program: Command, env: Environment): void {
   program
     .command('doctor')
-    .description('diagnose certificates, store access and this machine; exit code 1 if a check fails')
     .addArgument(
       new Argument(
         '[topics...]',

@@ -13,7 +13,6 @@ import { renderPast, renderTop } from './table.ts';
 export function addTopCommand(program: Command): void {
   program
     .command('top')
-    .description('show the CPU, memory, network and disk usage of services, nodes or instances, the busiest first')
     .addArgument(new Argument('[subject]', 'what to list').choices([...subjects, 'routes'] as const).default('services' as const))
     .option('--watch', 'draw the table again every two seconds, until interrupted', false)
     .option('--since <time>', 'show averages, restarts and requests from this time on, or of the last duration, such as 12h')

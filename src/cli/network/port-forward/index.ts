@@ -10,9 +10,6 @@ import { withTunnels } from './tunnels.ts';
 export function addPortForwardCommand(program: Command): void {
   program
     .command('port-forward <service> [ports...]')
-    .description(
-      'reach SERVICE or INSTANCE at ports of this machine, until interrupted: LOCAL, LOCAL:REMOTE or :REMOTE; without LOCAL at any free port',
-    )
     .runOnService((context, subject, ports) => portForward(context, subject, ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts)));
 }
 

@@ -1,0 +1,114 @@
+// Help of the commands for logins, users and the audit log.
+import type { CommandTexts } from '#cli/help/texts.ts';
+
+const user = { name: 'name of the user' };
+
+export const accessTexts: CommandTexts = {
+  login: {
+    summary: 'log in to a cluster from this machine',
+    text: "Log in to the API of a cluster, and use it for all later commands. Without --user, the command asks for a token, or uses single sign-on (SSO). --context gives the login a name.\nA CI pipeline needs no login: see `explain connection`.",
+    args: { url: 'address of a controller, or several with commas' },
+    examples: {
+      'Log in with a password': 'login https://10.0.0.1:8443 --user anna',
+      'Log in to a second cluster with a token': 'login https://10.0.1.1:8443 --context staging --token-file token.txt',
+    },
+    guides: ['install-cli'],
+  },
+  logout: {
+    summary: 'log out, and delete the credential from this machine',
+    text: 'End the session of the current context, and delete its credential from this machine. An API token stays valid until it is revoked.',
+    examples: { 'Log out': 'logout' },
+  },
+  context: { summary: 'switch between the clusters that you have logged in to', guides: ['install-cli'] },
+  'context list': { summary: 'list the logins, and show the current one', examples: { 'See which cluster commands use': 'context list' } },
+  'context use': {
+    summary: 'use this login from now on',
+    args: { context: 'name of the login, or `direct` for the store of the configuration file' },
+    examples: { 'Switch to another cluster': 'context use staging' },
+  },
+  'context delete': { summary: 'delete a login with its credential', examples: { 'Forget a cluster': 'context delete staging' } },
+  dashboard: {
+    summary: 'open the web dashboard',
+    text: 'Print and open a link that logs a browser in to the dashboard once, with your roles.',
+    examples: { 'Get a link': 'dashboard' },
+    guides: ['dashboard'],
+  },
+  user: {
+    summary: 'invite users, and set their roles',
+    text: 'Manage the users of the dashboard, the CLI and the API. A viewer reads, a deployer also changes services, an operator also nodes and grants, and an admin also users. For single sign-on, see `explain sso`.',
+    guides: ['users'],
+  },
+  'user invite': {
+    summary: 'create a user, and print the invitation link',
+    text: 'Create a user, and print the link with which the user sets a passkey or a password.',
+    args: user,
+    examples: {
+      'Add a user with read-only access': 'user invite anna --role viewer',
+      'Add a user that may deploy one stack': 'user invite bob --role deployer:shop',
+      'Reset a lost password': 'user invite anna --reset',
+    },
+  },
+  'user list': { summary: 'list the users with their roles', examples: { 'List them': 'user list' } },
+  'user set-roles': {
+    summary: "replace a user's roles, even in open sessions",
+    args: user,
+    examples: { 'Let a user read everything, and deploy one stack': 'user set-roles anna viewer deployer:shop' },
+  },
+  'user disable': {
+    summary: "revoke a user's access",
+    text: "End a user's login, sessions and personal tokens, and list the access that stays.",
+    args: user,
+    examples: { 'Lock out a user that has left': 'user disable anna' },
+  },
+  'user delete': { summary: 'delete a disabled user', args: user, examples: { 'Free the name of a user': 'user delete anna' } },
+  token: { summary: 'create API tokens for CI pipelines and scripts', guides: ['api-tokens', 'ci'] },
+  'token create': {
+    summary: 'create an API token, and print it once',
+    text: 'Create an API token, and print it once. `explain connection` shows how a pipeline uses it.',
+    examples: {
+      'Let a CI pipeline deploy one stack': 'token create --role deployer --stack shop --name ci',
+      'Create a token for your own laptop': 'token create --personal --ttl 30d',
+    },
+  },
+  'token list': { summary: 'list your tokens; for an operator, all', examples: { 'See when tokens expire': 'token list' } },
+  'token revoke': {
+    summary: 'revoke a token, and the logins that came from it',
+    args: { id: 'id of the token, from `token list`' },
+    examples: { 'Revoke a leaked token': 'token revoke 3f9a1c0e5b7d2a64' },
+  },
+  session: { summary: 'list and end the sessions of users', guides: ['users'] },
+  'session list': { summary: 'list your sessions; for an operator, all', examples: { 'See which users are logged in': 'session list' } },
+  'session end': {
+    summary: 'end a session, and the logins that came from it',
+    args: { id: 'id of the session, from `session list`' },
+    examples: { 'Log out a lost laptop': 'session end 3f9a1c0e5b7d2a64' },
+  },
+  passkey: { summary: 'list and delete passkeys', text: 'List and delete passkeys. Users add them in the dashboard.', guides: ['users'] },
+  'passkey list': { summary: 'list your passkeys; for an operator, all', examples: { 'List them': 'passkey list' } },
+  'passkey delete': {
+    summary: 'delete a passkey, and the logins that came from it',
+    args: { id: 'id of the passkey, from `passkey list`' },
+    examples: { 'Delete a lost key': 'passkey delete 3f9a1c0e5b7d2a64' },
+  },
+  auth: { summary: 'show your own roles and permissions', guides: ['users'] },
+  'auth whoami': { summary: 'show your name in the audit log, and your roles', examples: { 'Check your login': 'auth whoami' } },
+  'auth can-i': {
+    summary: 'check whether your roles allow an operation',
+    text: 'Check whether your roles allow an operation of the API. The exit code is 1 if they do not.',
+    args: { operation: 'name of the operation, such as deploy-stack' },
+    examples: { 'Check that a token may deploy a stack': 'auth can-i deploy-stack --stack shop' },
+  },
+  audit: { summary: 'read the audit log: which user changed what', guides: ['audit-log'] },
+  'audit list': {
+    summary: 'list the audit log, oldest first',
+    examples: {
+      'See which user changed a service': 'audit list --subject service/shop-web',
+      'See what a user did in the last day': 'audit list --actor anna --since 24h',
+    },
+  },
+  'audit verify': {
+    summary: 'check that the audit log was not tampered with',
+    text: 'Check that no record of the audit log was removed, changed or reordered. The exit code is 1 if one was.',
+    examples: { 'Verify the audit log': 'audit verify' },
+  },
+};

@@ -1,0 +1,210 @@
+// Help of the commands that change, enter and configure running services.
+import type { CommandTexts } from '#cli/help/texts.ts';
+
+const run = 'id of the run, from `job list JOB`';
+const registry = { host: 'host name of the registry, as in the names of its images' };
+
+export const appTexts: CommandTexts = {
+  scale: {
+    summary: 'change the number of replicas of services',
+    text: 'Change the number of replicas of services. For a service of a stack, this lasts until the next deployment: to keep it, set `deploy.replicas` in the compose file.',
+    examples: { 'Run three replicas': 'scale shop-web=3 --wait', 'Stop a service': 'scale worker=0' },
+    guides: ['scaling'],
+  },
+  rollout: {
+    summary: 'restart a service, or follow and roll back its update',
+    text: 'A rollout replaces the instances of a service with those of a new revision, one at a time. Each change of the image or the settings starts one.',
+    guides: ['rollouts'],
+  },
+  'rollout status': {
+    summary: 'show the progress of a rollout',
+    text: 'Show the progress of a rollout. The exit code is 1 if it has failed.',
+    examples: { 'Wait for the end of an update': 'rollout status shop-web --wait' },
+  },
+  'rollout restart': {
+    summary: 'restart a service, one instance at a time',
+    text: 'Replace all instances without changing the service. If its image has only a tag, they run the image that the tag names now. Files outside of volumes are lost.',
+    examples: { 'Restart a service': 'rollout restart shop-web --wait' },
+  },
+  'rollout undo': {
+    summary: 'roll back to the previous revision',
+    text: 'Roll back a service to its previous revision. In a stack, this also restores the environment variables and files that have changed the service.',
+    examples: { 'Undo a bad update': 'rollout undo shop-web --wait', 'Roll back to revision 3': 'rollout undo shop-web --to-revision 3' },
+  },
+  'rollout history': {
+    summary: 'list the revisions of a service, newest first',
+    examples: { 'See which images have run': 'rollout history shop-web' },
+  },
+  'rollout pause': { summary: 'pause a rollout', examples: { 'Replace no further instances': 'rollout pause shop-web' } },
+  'rollout resume': { summary: 'resume a paused rollout', examples: { 'Continue, and wait for the end': 'rollout resume shop-web --wait' } },
+  'rollout promote': {
+    summary: 'roll out the revision of the canaries',
+    text: 'Replace all instances with the revision of the canaries. `explain rolling-update` shows how a service gets canaries.',
+    examples: { 'Finish a canary deployment': 'rollout promote shop-web --wait' },
+    guides: ['canary'],
+  },
+  exec: {
+    summary: 'run a command or a shell in a running container',
+    text: 'Run a command in the container of a service, like `docker compose exec`, and exit with its exit code. Options after the service belong to the command. If the image has no shell, use `debug`.',
+    args: { service: 'name of the service, or id of an instance', command: 'the command with its arguments' },
+    examples: { 'Open a shell': 'exec shop-web sh', 'Save a dump on this machine': 'exec shop-db pg_dump -U postgres shop > shop.sql' },
+    guides: ['verbs'],
+  },
+  run: {
+    summary: 'run a one-off command in a new container',
+    text: 'Run a command once in a new container with the image, environment variables and volumes of a service, like `docker compose run --rm`, and exit with its exit code. To start an app from an image, use `stack deploy`.',
+    args: { command: 'the command with its arguments; by default that of the service' },
+    examples: { 'Run a database migration': 'run shop-web ./manage.py migrate' },
+    guides: ['verbs'],
+  },
+  cp: {
+    summary: 'copy files from or to a container',
+    text: 'Copy files between this machine and a container, like `docker cp`.',
+    args: {
+      path: 'a local path, SERVICE:PATH, INSTANCE:PATH, or - for a tar archive on stdin',
+      destination: 'the same; - writes a tar archive to stdout',
+    },
+    examples: { 'Download a directory': 'cp shop-web:/app/uploads .', 'Upload a file': 'cp ./seed.sql shop-db:/tmp/' },
+    guides: ['verbs'],
+  },
+  debug: {
+    summary: 'open a shell beside a container that has none',
+    text: 'Open a shell with tools beside a running instance, even if its image has no shell. The files of the app are below /proc/1/root.',
+    args: { instance: 'id of the instance, from `get instances`', command: 'a command instead of the shell, after --' },
+    examples: { 'Open a shell': 'debug shop-web-0-3ad1f0', 'List the files of the app': 'debug shop-web-0-3ad1f0 -- ls /proc/1/root' },
+    guides: ['debug'],
+  },
+  'port-forward': {
+    summary: 'reach a service at a port of this machine',
+    text: 'Forward ports of this machine to a service, until you interrupt the command.',
+    args: {
+      service: 'name of the service, or id of an instance',
+      ports: 'LOCAL, LOCAL:REMOTE or :REMOTE; without LOCAL, any free port is used',
+    },
+    examples: { 'Reach a database at localhost:15432': 'port-forward shop-db 15432:5432' },
+    guides: ['port-forward'],
+  },
+  env: {
+    summary: 'set the environment variables of a service',
+    text: 'Change the environment variables of one service. To print those of a stack, use `stack env`.',
+    guides: ['environment-variables'],
+  },
+  'env set': {
+    summary: 'set an environment variable, and update the service',
+    text: 'Set an environment variable of a service, and roll it out. In a stack, it is encrypted, overrides the compose file, and stays for later deployments. Outside a stack, every viewer can read it.\nThe value comes from a prompt or from stdin, so that it stays out of the history of your shell.',
+    args: { name: 'name of the environment variable' },
+    examples: { 'Type the value at a prompt': 'env set shop-web API_KEY', 'Set it in a script': 'echo debug | env set shop-web LOG_LEVEL --wait' },
+  },
+  'env unset': {
+    summary: 'remove environment variables',
+    text: 'Remove environment variables. A service of a stack gets the values of its compose file again.',
+    args: { name: 'names of the environment variables' },
+    examples: { 'Undo `env set`': 'env unset shop-web LOG_LEVEL' },
+  },
+  secret: {
+    summary: 'store passwords and keys for services',
+    text: 'Secrets are stored encrypted, and reach only the services that name them. `explain secrets` shows how a service uses one.',
+    guides: ['secrets'],
+  },
+  'secret create': {
+    summary: 'create a secret',
+    text: 'Create a secret. Without --generate or --from-file, the command asks for the value.',
+    examples: {
+      'Generate a password for a stack': 'secret create db_password --stack shop --generate',
+      'Store a file': 'secret create tls_key --stack shop --from-file key.pem',
+    },
+  },
+  'secret set': {
+    summary: 'create or change a secret, and update its services',
+    text: 'Create or change a secret, and update the services that use it. Without --generate or --from-file, the command asks for the value.',
+    examples: { 'Rotate a key': 'secret set api_key --stack shop --from-file new-key.txt --wait' },
+  },
+  'secret list': { summary: 'list the secrets, and the services that use them', examples: { 'List those of a stack': 'secret list --stack shop' } },
+  'secret show': {
+    summary: 'print the value of a secret',
+    text: 'Print the value of a secret. This is recorded in the audit log.',
+    examples: { 'Print a generated password': 'secret show db_password --stack shop' },
+  },
+  'secret history': {
+    summary: 'list the versions of a secret, the current one first',
+    examples: { 'See when it has changed': 'secret history db_password --stack shop' },
+  },
+  'secret delete': {
+    summary: 'delete a secret with all its versions',
+    text: 'Delete a secret with all its versions. This is refused while a service uses it.',
+    examples: { 'Delete an unused secret': 'secret delete api_key --stack shop' },
+  },
+  'secret encrypt': {
+    summary: 'print an encrypted manifest that is safe to keep in git',
+    text: 'Print a manifest of a secret for `apply`. Only the controllers of this cluster can decrypt it.',
+    examples: { 'Encrypt a file': 'secret encrypt api_key --stack shop --from-file key.txt > api-key.yaml' },
+  },
+  'secret public-key': {
+    summary: "print the cluster's public key, a recipient for age",
+    examples: { 'Save the key, to encrypt without the cluster': 'secret public-key > recipient.txt' },
+  },
+  'secret rotate-key': {
+    summary: 'replace the master key, and encrypt all secrets again',
+    examples: { 'Rotate the master key': 'secret rotate-key' },
+    guides: ['master-key'],
+  },
+  job: {
+    summary: 'run one-off jobs and cron jobs, and read their logs',
+    text: 'A job is a service that runs to completion, on request or on a schedule. `explain cron-job` shows how to define one.',
+    guides: ['jobs', 'cron-jobs'],
+  },
+  'job run': {
+    summary: 'start a run of a job, and wait for its end',
+    text: 'Start a run of a job now, and wait for its end. The exit code is that of the failed task, 124 after the deadline, 125 if it is unknown, and 130 if the run was stopped.',
+    examples: { 'Run a cron job now': 'job run shop-report' },
+  },
+  'job list': {
+    summary: 'list the jobs with their schedules, or the runs of one',
+    args: { job: 'list the runs of this job' },
+    examples: { 'See when each job runs next': 'job list', 'List the runs of a job': 'job list shop-report' },
+  },
+  'job logs': {
+    summary: 'print the output of a run',
+    args: { run: `${run}; or the name of a job, for its newest run` },
+    examples: { 'Print the output of the newest run': 'job logs shop-report' },
+  },
+  'job stop': { summary: 'stop a run', args: { run }, examples: { 'Stop a run that hangs': 'job stop shop-report-20261220-084729-8b93' } },
+  image: { summary: 'send a local image to the nodes, without a registry', guides: ['local-images'] },
+  'image push': {
+    summary: "send an image of this machine's Docker to the nodes",
+    text: "Send an image of this machine's Docker to the nodes, and print the id by which a manifest names it in `run.image`. For a compose file, use `stack deploy --build`.",
+    args: { image: 'name of the image in Docker' },
+    examples: { 'Send an image to all nodes': 'image push hello:1' },
+  },
+  registry: { summary: 'log the cluster in to private image registries', guides: ['registries'] },
+  'registry login': {
+    summary: 'check and save a login for all nodes',
+    text: 'Check and save the login with which the nodes pull from a private registry. The password or token comes from a prompt or from stdin.',
+    args: registry,
+    examples: { 'Log in with a token in a file': 'registry login registry.example.org --user anna < token.txt' },
+  },
+  'registry list': { summary: 'list the logins, without user names and passwords', examples: { 'List them': 'registry list' } },
+  'registry test': {
+    summary: 'check that the registry still accepts a login',
+    args: registry,
+    examples: { 'Check a login': 'registry test registry.example.org' },
+  },
+  'registry logout': { summary: 'delete a login', args: registry, examples: { 'Delete a login': 'registry logout registry.example.org' } },
+  grant: {
+    summary: 'allow host access: bind mounts, devices, host network',
+    text: "A service needs an operator's grant for access to its machine: bind mounts, devices, the Docker socket, the host network or `privileged`. `stack deploy` and `apply` ask for it.",
+    guides: ['grants'],
+  },
+  'grant list': { summary: 'list the grants, and whether they cover their services', examples: { 'See which services have host access': 'grant list' } },
+  'grant add': {
+    summary: 'grant the host access that services wait for',
+    text: 'Show what services execute and which host access they ask for, and grant it.',
+    args: { services: 'names of the services' },
+    examples: { 'Review and grant the access of a service': 'grant add edge-traefik' },
+  },
+  'grant revoke': {
+    summary: 'revoke a grant, and stop the instances that use it',
+    args: { grant: 'name of the service that has the grant' },
+    examples: { 'Revoke it without a question': 'grant revoke edge-traefik --yes' },
+  },
+};

@@ -1,0 +1,213 @@
+// Help of the commands for volumes, backups and databases.
+import type { CommandTexts } from '#cli/help/texts.ts';
+
+const volume = { name: 'name of the volume, from `volume list`' };
+const target = { name: 'name of the target' };
+const replica = 'name of the service, or SERVICE/SLOT for one replica, such as shop-db/0';
+const backup = { service: replica, id: 'id of the backup, from `backup list SERVICE`; by default the newest' };
+const data = { name: 'a volume, the path of a bind mount, or a service for all its data' };
+
+export const dataTexts: CommandTexts = {
+  volume: {
+    summary: 'list, move and delete volumes',
+    text: 'A volume is created when a service first mounts it, and stays on that node until you move or delete it. `explain volumes` and `explain bind-mount` show how to mount one.',
+    guides: ['volumes'],
+  },
+  'volume list': {
+    summary: 'list the volumes with node, size and last backup',
+    examples: { 'See what uses the disks': 'volume list' },
+  },
+  'volume show': {
+    summary: 'show where a volume has data, and what uses it',
+    args: volume,
+    examples: { 'See whether a volume is backed up': 'volume show shop_data' },
+  },
+  'volume move': {
+    summary: 'move a volume to another node, with its services',
+    text: 'Move a volume to another node, with the services that use it. They run during the copy, and stop briefly at its end.',
+    args: { name: 'name of the volume, or SERVICE/SLOT for all data of one replica' },
+    examples: { 'Move a database to another machine': 'volume move shop_data --to node-2' },
+    guides: ['move-data'],
+  },
+  'volume moves': {
+    summary: 'list the running moves, and those of the last day',
+    examples: { 'See the progress of moves and restores': 'volume moves' },
+    guides: ['move-data'],
+  },
+  'volume delete': {
+    summary: 'delete a volume with its data',
+    text: 'Delete a volume with its data. This cannot be undone, and is refused while a service uses the volume. The command shows how much data that is, and asks.',
+    args: volume,
+    examples: {
+      'Delete the data of a deleted stack': 'volume delete shop_data',
+      'Delete one copy, without a question': 'volume delete shop_data --node node-3 --yes',
+    },
+  },
+  'volume choose': {
+    summary: 'continue with a diverged or outdated copy',
+    text: 'Start the service on a diverged or outdated copy of its volume. The current copy stays, as an outdated one.',
+    args: volume,
+    examples: { 'Use the copy of a node that has returned': 'volume choose shop_data --node node-3' },
+    guides: ['recover-volumes'],
+  },
+  'volume copy': {
+    summary: 'copy a diverged or outdated copy into a new volume',
+    args: { ...volume, 'new-name': 'name of the new volume, which a service can mount' },
+    examples: { 'Inspect a copy before you choose it': 'volume copy shop_data rescued --node node-3' },
+    guides: ['recover-volumes'],
+  },
+  'volume bind': {
+    summary: 'let a replica start on a node that has its data',
+    text: 'Let a replica start on a node with data that the cluster has no record of, as after a restore.',
+    args: { slot: 'the replica, as SERVICE/SLOT' },
+    examples: { 'Start the first replica where its data is': 'volume bind shop-db/0 node-3' },
+    guides: ['recover-volumes'],
+  },
+  'volume release': {
+    summary: 'let a replica start on any node, without its data',
+    text: 'Let the next instance of a replica start on any node, without its data. The files stay on their disk.',
+    args: { slots: 'the replicas, each as SERVICE/SLOT' },
+    examples: { 'Start a cache elsewhere, empty': 'volume release shop-cache/0' },
+    guides: ['recover-volumes'],
+  },
+  'volume start-empty': {
+    summary: 'start a service although its data is missing',
+    text: 'Start a service without its missing data. No file is deleted. To continue with a backup instead, use `backup restore`.',
+    args: { slots: 'SERVICE, SERVICE/SLOT, or a path that `install --restore` has named' },
+    examples: { 'Accept the loss of a volume': 'volume start-empty shop-db' },
+    guides: ['recover-volumes'],
+  },
+  backup: {
+    summary: 'back up and restore volumes and databases',
+    text: 'Add a target once: the volumes of all services are then backed up at once, and daily. `explain backup-schedule` shows how to change the time and the retention. For the configuration of the cluster, see `cluster backup`.',
+    examples: { 'Turn on daily backups to S3': 'backup target add offsite https://s3.example.com/backups' },
+    guides: ['volume-backups', 'restore'],
+  },
+  'backup target': { summary: 'choose where backups go: S3, SFTP or a directory' },
+  'backup target add': {
+    summary: 'add or replace a target, and so turn on backups',
+    text: 'Add or replace a target. The bucket or directory must exist. For S3, the command asks for the access key id and the secret key, or reads them from stdin. For SFTP, it reads the private key from stdin.',
+    args: { name: 'a name of your choice' },
+    examples: {
+      'Back up to S3': 'backup target add offsite https://s3.example.com/backups',
+      'Back up to SFTP': 'backup target add nas sftp://backup@nas/srv/backups --host-key "ssh-ed25519 AAAA…" < id_ed25519',
+      'Back up to a directory of each node': 'backup target add local /srv/backups',
+    },
+  },
+  'backup target list': { summary: 'list the targets, without their keys', examples: { 'List them': 'backup target list' } },
+  'backup target test': {
+    summary: 'check that a target works',
+    text: 'Write and read a file at a target, or look for its directory on each node.',
+    args: target,
+    examples: { 'Check a target': 'backup target test offsite' },
+  },
+  'backup target remove': {
+    summary: 'remove a target and its keys; its files stay',
+    args: target,
+    examples: { 'Remove an unused target': 'backup target remove local' },
+  },
+  'backup run': {
+    summary: 'back up a service now, and wait for the result',
+    args: { service: replica },
+    examples: { 'Make a backup before a risky change': 'backup run shop-db' },
+  },
+  'backup list': {
+    summary: 'list the backups',
+    args: { service: 'list each backup of this service; by default, a summary of all services' },
+    examples: { 'See what is backed up': 'backup list', 'List the backups of a service': 'backup list shop-db' },
+  },
+  'backup restore': {
+    summary: 'restore a backup',
+    text: 'Restore the data of a service. It runs until the backup is read, and then stops briefly. The data that the backup replaces is kept.',
+    args: backup,
+    examples: {
+      'Restore the newest backup': 'backup restore shop-db',
+      'Restore the state of two hours ago into a new volume': 'backup restore shop-db --at 2h --as old',
+      'Restore on another node, after a machine was lost': 'backup restore shop-db --machine-is-off',
+    },
+    guides: ['restore'],
+  },
+  'backup verify': {
+    summary: 'restore a backup to a scratch volume, and check it',
+    args: backup,
+    examples: { 'Test the newest backup': 'backup verify shop-db' },
+  },
+  'backup include': {
+    summary: 'back up a bind mount or an excluded volume',
+    args: data,
+    examples: { 'Back up a bind mount from now on': 'backup include /srv/photos' },
+  },
+  'backup exclude': {
+    summary: 'leave a volume or bind mount out of backups',
+    text: 'Acknowledge that a volume or a bind mount needs no backup, so that `problems` does not report it.',
+    args: data,
+    examples: { 'Do not back up a cache': 'backup exclude shop_cache' },
+  },
+  'backup access': {
+    summary: 'print the repository and password for restic',
+    text: 'Print the repository with the backups of a service, and its password, as environment variables for restic.',
+    args: { service: replica },
+    examples: { 'Print them': 'backup access shop-db/0' },
+  },
+  db: {
+    summary: 'run PostgreSQL, MariaDB, Valkey or Redis for apps',
+    text: 'Run managed database servers. Each app gets a database and a password of its own, as an environment variable.',
+    examples: { 'Create a server': 'db create postgres:17 main --wait', 'Give an app a database on it': 'db attach main shop-web' },
+    guides: ['databases'],
+  },
+  'db create': {
+    summary: 'create a database server',
+    text: 'Create a database server with a volume and a health check. It is backed up daily once the cluster has a backup target.',
+    args: { image: 'postgres (also pgvector or PostGIS), mariadb, valkey or redis, with a version', name: 'name of the new server' },
+    examples: {
+      'Create a PostgreSQL server': 'db create postgres:17 main --wait',
+      'Run it on three nodes, for high availability': 'db create postgres:17 main --replicas 3 --wait',
+    },
+    guides: ['databases', 'postgres-failover'],
+  },
+  'db list': { summary: 'list the servers, their databases and their services', examples: { 'List them': 'db list' } },
+  'db attach': {
+    summary: 'give a service a database on a server',
+    text: 'Create a database for a service, and give it the URL as an environment variable. Later deployments of its stack keep it.',
+    examples: { 'Give an app DATABASE_URL': 'db attach main shop-web --wait' },
+  },
+  'db detach': { summary: 'remove a database from a service; its data stays', examples: { 'Undo `db attach`': 'db detach shop-web' } },
+  'db shell': {
+    summary: "run the server's client, such as psql, as its administrator",
+    args: { arguments: 'arguments of the client, after --' },
+    examples: { 'Open the database of an app': 'db shell main -d app_shop_web', 'Run one query': "db shell main -- -c 'SELECT 1'" },
+  },
+  'db restore': {
+    summary: 'restore PostgreSQL to a point in time',
+    text: 'Restore a PostgreSQL server to a point in time. The data that this replaces is kept. For other servers, use `backup restore`.',
+    examples: {
+      'Undo a mistake': 'db restore main --at "10 minutes ago"',
+      'Restore into a new server': 'db restore main --at 2026-12-01T08:00:00Z --as old',
+    },
+    guides: ['point-in-time'],
+  },
+  'db upgrade': {
+    summary: 'upgrade a server to another major version',
+    text: 'Stop a server, dump its data, and load it into a new volume with another image. The server is down meanwhile. The previous volume is kept.',
+    args: { image: 'the image of the new version' },
+    examples: { 'Upgrade to PostgreSQL 18': 'db upgrade main postgres:18' },
+    guides: ['database-upgrade'],
+  },
+  'db rotate': {
+    summary: 'give the databases new passwords, and restart their apps',
+    examples: { 'Rotate all passwords of a server': 'db rotate main' },
+  },
+  'db cancel': {
+    summary: 'cancel an upgrade, a rotation or a restore',
+    text: 'Cancel the upgrade, rotation or restore of a server, or acknowledge its failure.',
+    examples: { 'Cancel an upgrade': 'db cancel main' },
+  },
+  'db allow': {
+    summary: "let a stack's deployers create databases on a server",
+    examples: { 'Let the pipeline of a stack use a shared server': 'db allow main shop' },
+  },
+  'db disallow': {
+    summary: 'keep a stack from creating further databases',
+    examples: { 'Undo `db allow`; its databases stay': 'db disallow main shop' },
+  },
+};

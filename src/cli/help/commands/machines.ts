@@ -1,0 +1,161 @@
+// Help of the commands that install PhotonCloud, and add, maintain and remove machines.
+import type { CommandTexts } from '#cli/help/texts.ts';
+
+const waiting = { machine: 'id of the machine, from `node list --pending`' };
+
+export const machineTexts: CommandTexts = {
+  install: {
+    summary: 'make this machine a new cluster, or restore one',
+    text: 'Make this machine a cluster of one node under systemd, or repair its installation. Run it as root. To add further machines, use `node add`.',
+    examples: {
+      'Create a cluster': 'install',
+      'Only check the machine': 'install --dry-run',
+      'Create a cluster that spans several sites': 'install --network wireguard',
+      'Restore a lost cluster from its backups': 'install --restore https://s3.example.com/backups --machines-are-off',
+    },
+    guides: ['disaster-recovery'],
+  },
+  uninstall: {
+    summary: 'remove PhotonCloud from this machine',
+    text: 'Stop PhotonCloud on this machine, and remove its units, firewall rules and containers. Volumes and settings stay, unless you add --purge.',
+    examples: { 'Stop it, and keep the data': 'uninstall', 'Also delete all data': 'uninstall --purge' },
+    guides: ['uninstall'],
+  },
+  upgrade: {
+    summary: 'upgrade PhotonCloud on all machines',
+    text: 'Install a release of PhotonCloud on all machines over SSH, one machine at a time. No app restarts.',
+    examples: { 'Install a new release': 'upgrade ./photoncloud_2.1.0_amd64.deb', 'Roll back to the previous one': 'upgrade --rollback' },
+    guides: ['upgrade'],
+  },
+  node: { summary: 'add, drain, reboot and remove machines', text: 'A node is a machine of the cluster.' },
+  'node list': {
+    summary: 'list the nodes',
+    examples: { 'List the nodes': 'node list', 'List the machines that ask to join': 'node list --pending' },
+  },
+  'node add': {
+    summary: 'add machines to the cluster over SSH',
+    text: 'Install PhotonCloud on machines over SSH, and join them to the cluster. Run it on a node. Without SSH, use `node token create`.',
+    args: { hosts: 'the machines, each as [USER@]HOST; the user is root, or may use sudo' },
+    examples: { 'Add two servers': 'node add root@10.0.0.2 root@10.0.0.3', 'Add one that serves domains too': 'node add root@10.0.0.4 --roles ingress' },
+    guides: ['add-machines'],
+  },
+  'node token': { summary: 'let machines join with a token, without SSH', guides: ['add-machines'] },
+  'node token create': {
+    summary: 'create a join token, and print the command that uses it',
+    text: 'Create a join token, and print the command to run on the new machine.',
+    examples: { 'Let one machine join': 'node token create', 'Replace a broken machine': 'node token create --node node-3 --replace' },
+  },
+  'node token list': { summary: 'list the join tokens, without their secrets', examples: { 'List them': 'node token list' } },
+  'node token revoke': {
+    summary: 'revoke a token, so that no more machines can join with it',
+    args: { token: 'id of the token, from `node token list`' },
+    examples: { 'Revoke a leaked token': 'node token revoke 3f9a1c0e' },
+  },
+  'node join': {
+    summary: 'join this machine to a cluster',
+    text: 'Join this machine to a cluster. Run it as root, as `node token create` prints it.',
+    args: { arguments: 'the arguments of `photoncloud-agent join`' },
+    examples: { 'List its options': 'node join --help' },
+    guides: ['add-machines'],
+  },
+  'node approve': {
+    summary: 'approve a machine that asks to join without a token',
+    args: waiting,
+    examples: { 'Let it join': 'node approve 96116249f2dcf4740e1fefe484187a09' },
+    guides: ['add-machines'],
+  },
+  'node reject': {
+    summary: 'reject a machine that asks to join',
+    args: waiting,
+    examples: { 'Reject an unknown machine': 'node reject 96116249f2dcf4740e1fefe484187a09' },
+  },
+  'node label': {
+    summary: 'set or remove labels of a node',
+    text: 'Set or remove labels of a node. `explain placement` shows how a service chooses nodes by them.',
+    args: { labels: 'NAME=VALUE sets a label, and NAME- removes it' },
+    examples: { 'Set one label, and remove another': 'node label node-2 disk=ssd zone-' },
+    guides: ['placement'],
+  },
+  'node cordon': {
+    summary: 'keep new instances off a node; running ones stay',
+    examples: { 'Place nothing more on a node': 'node cordon node-2' },
+    guides: ['drain'],
+  },
+  'node drain': {
+    summary: 'move all instances off a node, for maintenance',
+    text: 'Move the instances of a node to other nodes, with their data. After the maintenance, run `node uncordon`.',
+    examples: { 'Empty a node, and wait for that': 'node drain node-2 --wait' },
+    guides: ['drain'],
+  },
+  'node uncordon': {
+    summary: 'use a node again after a cordon or a drain',
+    text: 'Let a node take new instances again. Running instances move to it only with `rebalance`.',
+    examples: { 'End the maintenance': 'node uncordon node-2' },
+    guides: ['drain'],
+  },
+  'node reboot': {
+    summary: 'reboot machines, one after another',
+    text: 'Drain, reboot and uncordon machines, one after another. Data stays on its machine, so the command lists the services that are down meanwhile, and asks.',
+    args: { nodes: 'ids of the nodes' },
+    examples: { 'Reboot one machine': 'node reboot node-2', 'Reboot those that have a new kernel': 'node reboot --all --if-required' },
+    guides: ['drain'],
+  },
+  'node resume': {
+    summary: 'let a suspended node write to the store again',
+    examples: { 'Resume a node that you have checked': 'node resume node-2' },
+    guides: ['store'],
+  },
+  'node leave': {
+    summary: 'drain a running machine, and remove it',
+    text: 'Drain a node, wait until it is empty, revoke its certificates, and delete it.',
+    examples: { 'Remove a server from the cluster': 'node leave node-3' },
+    guides: ['remove-machine'],
+  },
+  'node delete': {
+    summary: 'remove a dead machine',
+    text: 'Revoke the certificates of a node, and delete it. For a machine that still runs, use `node leave`.',
+    examples: { 'Remove a machine that is lost': 'node delete node-3' },
+    guides: ['remove-machine'],
+  },
+  rebalance: {
+    summary: 'spread running instances over new nodes',
+    text: 'Move instances to nodes that have joined or returned, one instance of a service at a time.',
+    examples: { 'Show what would move': 'rebalance --dry-run', 'Move it': 'rebalance --wait' },
+    guides: ['drain'],
+  },
+  'control-plane': {
+    summary: 'make the cluster itself highly available',
+    text: 'Run etcd and a controller on three or five machines, so that the cluster survives the loss of one. `explain high-availability` lists the other steps.',
+    guides: ['control-plane', 'high-availability'],
+  },
+  'control-plane add': {
+    summary: 'add nodes to the control plane',
+    text: 'Add nodes to the control plane over SSH, as ingress nodes. The first time, this moves the embedded store to etcd.',
+    examples: { 'Grow from one machine to three': 'control-plane add 10.0.0.2 10.0.0.3' },
+  },
+  'control-plane list': {
+    summary: 'list its machines, and the single points of failure',
+    text: 'List the machines of the control plane, and what would not survive the loss of one machine.',
+    examples: { 'Check the control plane': 'control-plane list' },
+  },
+  'control-plane remove': {
+    summary: 'remove a machine from the control plane',
+    text: "Remove a machine from the control plane, and delete the CA's keys there. It stays a node.",
+    examples: { 'Remove a member': 'control-plane remove 10.0.0.1' },
+  },
+  'control-plane sync': {
+    summary: 'give all members the current CA and certificates',
+    examples: { 'Run it after `cert rotate-ca`': 'control-plane sync' },
+  },
+  dev: {
+    summary: 'run a local cluster for trying things out',
+    text: 'Run a store, a controller and an agent on this Linux machine, until you interrupt the command.',
+    examples: { 'Keep its data in a directory of your choice': 'dev --dir /tmp/photoncloud' },
+  },
+  init: {
+    summary: 'create a cluster by hand, without `install`',
+    text: 'Create a cluster in a store that you run yourself: its record, its CA, and the certificates and access rights of the store. Most users need `install` instead.',
+    examples: { 'Create a cluster in your own etcd': 'init --endpoints https://10.0.0.1:2379 --cluster prod --environment prod' },
+    guides: ['install-by-hand'],
+  },
+};

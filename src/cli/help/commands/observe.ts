@@ -1,0 +1,92 @@
+// Help of the commands that show the state of a cluster and the causes of problems.
+import type { CommandTexts } from '#cli/help/texts.ts';
+
+const channel = { name: 'name of the channel' };
+
+export const observeTexts: CommandTexts = {
+  status: {
+    summary: 'show the nodes, services and problems of the cluster',
+    examples: { 'See whether all is well': 'status' },
+    guides: ['troubleshooting'],
+  },
+  why: {
+    summary: 'find out why a service or a node does not work',
+    text: 'Show the desired and the actual state of a service, an instance, a node or a run of a job, what blocks it, and what to do.',
+    args: { subject: 'SERVICE, instance/ID, node/ID or job-run/JOB/RUN' },
+    examples: { 'Find out why a service does not start': 'why shop-web', 'Examine a node': 'why node/node-2' },
+    guides: ['troubleshooting'],
+  },
+  logs: {
+    summary: 'print and search the logs of services',
+    text: 'Print the logs of all replicas of a service, on all nodes, merged by time. For a node, it prints the logs of PhotonCloud itself.',
+    args: { subject: 'SERVICE, INSTANCE, stack/NAME, job-run/JOB/RUN or node/ID' },
+    examples: {
+      'Follow the logs': 'logs shop-web -f --tail 20',
+      'Search the last hour of a stack': 'logs stack/shop --since 1h --grep error',
+      'See the last output of replaced instances': 'logs shop-web --previous --tail 50',
+    },
+    guides: ['logs'],
+  },
+  top: {
+    summary: 'show CPU, memory, network and disk usage',
+    text: 'Show the CPU, memory, network and disk usage of services, nodes or instances, the busiest first, or the requests of routes.',
+    examples: { 'Watch the services': 'top --watch', 'Show the averages of each node for a day': 'top nodes --since 24h' },
+    guides: ['usage'],
+  },
+  problems: {
+    summary: 'list what is wrong now, or was wrong earlier',
+    text: 'List the problems of the cluster. The exit code is 1 if one is critical.',
+    examples: { 'List the current problems': 'problems', 'See what went wrong last night': 'problems --since 12h' },
+    guides: ['troubleshooting'],
+  },
+  events: {
+    summary: 'list what has happened: deployments, crashes, reboots',
+    text: 'Print events, the newest last: those of the last hours, or of a time range within 30 days.',
+    examples: { 'See what happened last night': 'events --since 12h --notable', 'Follow one stack': 'events --for stack/shop -f' },
+    guides: ['events'],
+  },
+  doctor: {
+    summary: 'check certificates, the store, machines and network',
+    text: 'Run checks, and print what to do for each that fails. The exit code is then 1. On a node, run it as root.',
+    examples: {
+      'Check the cluster and this machine': 'doctor',
+      'See what would not survive the loss of a machine': 'doctor availability',
+      'Fetch each route, and test the network between the nodes': 'doctor ingress network',
+    },
+    guides: ['troubleshooting'],
+  },
+  alert: {
+    summary: 'send alerts to Slack, ntfy, e-mail or a webhook',
+    text: 'Get a notification for each warning and critical problem that `problems` lists, such as a crashing service, a lost node or a failed backup.',
+    guides: ['alerts'],
+  },
+  'alert add': {
+    summary: 'add or replace a channel for alerts',
+    text: 'Add or replace a channel. Its URL comes from a prompt or from stdin: that of a webhook or an ntfy topic, or smtp://USER:PASSWORD@HOST for e-mail.',
+    args: { name: 'a name of your choice' },
+    examples: {
+      'Send alerts to Slack; the command asks for the URL of the webhook': 'alert add ops --format slack',
+      'Send them to a webhook as JSON': 'echo https://hooks.example.org/alerts | alert add hook',
+      'Send them by e-mail': 'alert add mail --format email --from cluster@example.org --to ops@example.org',
+    },
+  },
+  'alert list': { summary: 'list the channels, without their URLs', examples: { 'List them': 'alert list' } },
+  'alert test': { summary: 'send a test alert', args: channel, examples: { 'Check that alerts arrive': 'alert test ops' } },
+  'alert delete': { summary: 'delete a channel and its URL', args: channel, examples: { 'Delete a channel': 'alert delete ops' } },
+  'log-forwarding': { summary: 'send all logs to Loki or VictoriaLogs', guides: ['log-forwarding'] },
+  'log-forwarding enable': {
+    summary: 'set or replace the receiver of the logs',
+    text: 'Set or replace the receiver of all logs, after it has accepted a test line.',
+    args: { url: "URL of Loki's push API at the receiver" },
+    examples: { 'Send the logs to Loki': 'log-forwarding enable https://logs.example.org/loki/api/v1/push --login cluster' },
+  },
+  'log-forwarding status': {
+    summary: 'show the receiver, and whether the logs arrive',
+    text: 'Show the receiver, and the nodes whose lines are missing or late. The exit code is 1 if there are any.',
+    examples: { 'Check the forwarding': 'log-forwarding status' },
+  },
+  'log-forwarding disable': {
+    summary: "stop sending logs, and delete the receiver's login",
+    examples: { 'Keep logs only on the nodes': 'log-forwarding disable' },
+  },
+};

@@ -1,0 +1,208 @@
+// Help of the commands for compose files and catalogs.
+import type { CommandTexts } from '#cli/help/texts.ts';
+
+const ofStack = { service: 'services of the stack, as the compose file names them; by default all' };
+
+export const stackTexts: CommandTexts = {
+  stack: {
+    summary: 'deploy a compose file, and manage its services',
+    text: 'A stack is the set of services of one compose file, like a project of Docker Compose. The service `web` of the stack `shop` is named `shop-web` in other commands.',
+    examples: { 'Deploy compose.yaml of this directory': 'stack deploy shop --wait', 'See whether it runs': 'stack status shop' },
+    guides: ['compose'],
+  },
+  'stack deploy': {
+    summary: 'create or update a stack from compose files or from git',
+    text: 'Create or update the services of a stack, like `docker compose up -d`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update.\nHealth checks, resource limits, volumes and cron jobs are set in the compose file: `explain` shows how.',
+    examples: {
+      'Deploy, and wait until all services are ready': 'stack deploy shop --wait',
+      'Show what would change': 'stack deploy shop -f compose.yaml -f compose.prod.yaml --dry-run',
+      'Build the images on this machine first': 'stack deploy shop --build --wait',
+      'Deploy each new commit of a git repository': 'stack deploy shop --from https://git.example.org/shop.git --host shop.example.org',
+      'Migrate a running project of Docker Compose, with its data': 'stack deploy shop --take-over',
+    },
+    guides: ['compose', 'git', 'take-over'],
+  },
+  'stack list': { summary: 'list the stacks, and how many services are ready', examples: { 'List all stacks': 'stack list' } },
+  'stack status': {
+    summary: 'show the services of a stack, and what they wait for',
+    text: 'Show the state, the image and the published ports of each service of a stack, like `docker compose ps`.',
+    examples: { 'See whether the stack is ready': 'stack status shop' },
+  },
+  'stack logs': {
+    summary: 'print the logs of a stack, merged by time',
+    args: ofStack,
+    examples: {
+      'Follow the logs of all services': 'stack logs shop -f --tail 20',
+      'Search the last hour of one service': 'stack logs shop web --since 1h --grep timeout',
+      'Print the log of the last build from git': 'stack logs shop --build',
+    },
+    guides: ['logs'],
+  },
+  'stack pull': {
+    summary: 'update services to the newest image of their tag',
+    text: 'Update services to the images that their tags name now. Unlike `stack deploy`, this also updates databases and services with host access. It needs no compose file.',
+    args: ofStack,
+    examples: { 'Update the image of the database': 'stack pull shop db --wait' },
+    guides: ['images'],
+  },
+  'stack stop': {
+    summary: 'stop the services of a stack, and keep their data',
+    text: 'Stop services until `stack start` or the next deployment. Their settings and volumes stay. The containers are removed, so files outside of volumes are lost.',
+    args: ofStack,
+    examples: { 'Stop all services': 'stack stop shop', 'Stop one service': 'stack stop shop worker' },
+    guides: ['verbs'],
+  },
+  'stack start': {
+    summary: 'start the stopped services of a stack',
+    args: ofStack,
+    examples: { 'Start them, and wait until they are ready': 'stack start shop --wait' },
+  },
+  'stack restart': {
+    summary: 'restart the services of a stack',
+    text: 'Replace the containers of a stack in a rolling update. They keep their images. Files outside of volumes are lost.',
+    args: ofStack,
+    examples: { 'Restart one service': 'stack restart shop web --wait' },
+    guides: ['verbs'],
+  },
+  'stack delete': {
+    summary: 'delete the services of a stack, and keep their data',
+    text: 'Stop and delete the services of a stack, like `docker compose down`. The data in their volumes stays: `volume delete` deletes it. The command lists what it would delete, and asks.',
+    examples: { 'Delete the stack without a question': 'stack delete shop --yes --wait' },
+    guides: ['compose'],
+  },
+  'stack history': {
+    summary: 'list the last 20 deployments of a stack',
+    examples: { 'See which user deployed what': 'stack history shop' },
+    guides: ['stack-history'],
+  },
+  'stack rollback': {
+    summary: 'roll back to a previous deployment',
+    text: 'Deploy the files and images of a previous deployment. Data stays as it is, and so do the environment variables that are set in the cluster.',
+    examples: { 'Undo the last deployment': 'stack rollback shop --wait', 'Roll back to deployment 3': 'stack rollback shop --to 3' },
+    guides: ['stack-history'],
+  },
+  'stack diff': {
+    summary: 'show what has changed between deployments',
+    text: 'Show what has changed in the files and environment variables of a stack.',
+    examples: { 'Show what the last deployment changed': 'stack diff shop', 'Compare it with your files': 'stack diff shop --local' },
+    guides: ['stack-history'],
+  },
+  'stack edit': {
+    summary: 'edit the compose file in the cluster, and deploy it',
+    text: 'Open a file of the latest deployment in $EDITOR, and deploy the result. The next `stack deploy` from your own files replaces the edit.',
+    examples: { 'Edit the compose file': 'stack edit shop', 'Edit its .env': 'stack edit shop .env' },
+    guides: ['stack-history'],
+  },
+  'stack export': {
+    summary: 'write the files of a stack to a directory',
+    text: 'Write the compose files and environment variables of a stack to a new directory, for Docker Compose. It gets all passwords, and no data of volumes.',
+    args: { dir: 'the new directory; by default the name of the stack' },
+    examples: { 'Get the deployed files': 'stack export shop ./shop' },
+    guides: ['stack-history'],
+  },
+  'stack env': {
+    summary: 'print the environment variables of the services',
+    text: 'Print the environment variables of a stack with their values. This needs the role deployer, and is recorded in the audit log.',
+    args: ofStack,
+    examples: { 'Print those of one service': 'stack env shop web' },
+    guides: ['environment-variables'],
+  },
+  'stack set-env': {
+    summary: 'set a variable of the compose file, as in .env',
+    text: 'Store an environment variable in the cluster, and deploy the stack with it. It acts like a line of .env, so the compose file must use it. To give it directly to one service, use `env set`.\nThe value comes from a prompt or from stdin, so that it stays out of the history of your shell.',
+    args: { name: 'name of the environment variable' },
+    examples: { 'Type the value at a prompt': 'stack set-env shop SMTP_PASSWORD', 'Set it in a script': 'echo 1.4.2 | stack set-env shop TAG' },
+    guides: ['environment-variables'],
+  },
+  'stack unset-env': {
+    summary: 'remove variables of `stack set-env`',
+    text: 'Remove environment variables that `stack set-env` has stored, and deploy the stack without them.',
+    args: { name: 'names of the environment variables' },
+    examples: { 'Use the value of .env again': 'stack unset-env shop TAG' },
+  },
+  'stack webhook': {
+    summary: 'print the URL and secret for a git webhook',
+    text: 'Print the URL and the secret for a webhook of GitHub, GitLab or Gitea, so that each push is deployed at once.',
+    examples: { 'Print them': 'stack webhook shop' },
+    guides: ['git'],
+  },
+  'stack pause': { summary: 'stop deploying new commits', examples: { 'Keep the deployed commit': 'stack pause shop' }, guides: ['git'] },
+  'stack resume': {
+    summary: 'deploy new commits again',
+    text: 'Deploy the latest commit, even if it has failed before, and follow the repository again.',
+    examples: { 'Continue after a pause or a rollback': 'stack resume shop --wait' },
+    guides: ['git'],
+  },
+  'stack approve': {
+    summary: 'grant the host access that a commit waits for',
+    text: 'Grant the host access that a commit waits for, deploy the commit, and wait for it.',
+    args: { commit: 'id of the commit, from `stack status`' },
+    examples: { 'Review and approve a commit': 'stack approve shop 89e6c98d92887913cadf06b2adb97f26cde4849b' },
+    guides: ['git'],
+  },
+  'stack disconnect': {
+    summary: 'stop following the git repository',
+    text: 'Stop following the git repository, and delete its credentials. The services keep running.',
+    examples: { 'Deploy from files from now on': 'stack disconnect shop' },
+    guides: ['git'],
+  },
+  'stack hand-back': {
+    summary: 'undo `stack deploy --take-over`',
+    text: 'Delete a stack, and start the containers of Docker Compose that it has replaced. The data stays.',
+    examples: { 'Run the project with Docker Compose again': 'stack hand-back shop' },
+    guides: ['take-over'],
+  },
+  compose: { summary: 'convert a compose file to manifests', text: 'Convert compose files. To run one, use `stack deploy`.' },
+  'compose convert': {
+    summary: 'print the manifests for a compose file',
+    text: 'Print the records that a compose file becomes, as manifests for `apply`, and list the keys that are ignored or refused. This needs no cluster. The output has the values of all environment variables.',
+    examples: { 'Check compose.yaml of this directory': 'compose convert --stack shop' },
+    guides: ['compose'],
+  },
+  app: {
+    summary: 'install a ready-made app from a catalog',
+    text: 'Install apps such as WordPress from templates. First add a catalog of templates with `catalog add`.',
+    guides: ['catalogs'],
+  },
+  'app search': {
+    summary: 'find apps by name, description or tag',
+    args: { word: 'words to search for; by default all apps are listed' },
+    examples: { 'Find a wiki': 'app search wiki' },
+  },
+  'app show': {
+    summary: 'show what an app runs and asks for',
+    text: 'Show what an app runs and asks for, and whose template it is.',
+    args: { name: 'name of the app, from `app search`' },
+    examples: { 'Read about an app before you install it': 'app show wikijs' },
+  },
+  'app install': {
+    summary: 'install an app as a stack, and print its URL',
+    text: 'Install an app as a stack, wait for it, and print its URL. Open it at once: many apps make their first visitor the admin.',
+    args: { name: 'name of the app, from `app search`' },
+    examples: { 'Install WordPress at a domain': 'app install wordpress --host blog.example.org' },
+  },
+  'app update': {
+    summary: 'update an app to the newest template',
+    text: 'Show and deploy the changes of the template of an app, and keep your own changes. Run `catalog update` first.',
+    examples: { 'Show the changes': 'app update wordpress --dry-run', 'Deploy them': 'app update wordpress' },
+  },
+  catalog: { summary: 'manage the catalogs of app templates', guides: ['catalogs'] },
+  'catalog add': {
+    summary: 'add a git repository with templates',
+    text: "Add a public git repository with templates of apps in Dokploy's format.",
+    args: { url: 'URL of the repository' },
+    examples: { "Add Dokploy's templates": 'catalog add https://github.com/Dokploy/templates' },
+  },
+  'catalog list': { summary: 'list the catalogs, with their owners and licences', examples: { 'List them': 'catalog list' } },
+  'catalog update': {
+    summary: 'fetch the newest templates',
+    text: 'Fetch the newest commit of a catalog. No app changes until you run `app update`.',
+    args: { name: 'name of the catalog; by default all' },
+    examples: { 'Update all catalogs': 'catalog update' },
+  },
+  'catalog remove': {
+    summary: 'remove a catalog; its apps keep running',
+    args: { name: 'name of the catalog, from `catalog list`' },
+    examples: { 'Remove one': 'catalog remove templates' },
+  },
+};

@@ -1,0 +1,218 @@
+// What users type out of habit from Docker, Docker Compose, Swarm and kubectl.
+// Guarantees: a habit only replaces words of a command line, and hides none of our commands. A habit that would stop or delete a service
+// only names our command, whose meaning may differ.
+import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings';
+import { PhotonError } from '#model/core/errors.ts';
+import { programName } from './texts.ts';
+
+/** `runs`: our words, which replace the habit's. `ignores`: options that would change nothing. `use`: the commands to name instead. */
+export type Habit = { runs: string; ignores?: readonly string[] } | { use: readonly string[] };
+
+const use = (...commands: string[]): Habit => ({ use: commands });
+const instances: Habit = { runs: 'get instances', ignores: ['-a', '--all', '-A', '--all-namespaces'] };
+const deploy = use('stack deploy STACK');
+const remove = use('stack delete STACK', 'delete service SERVICE');
+const update = use('stack deploy STACK', 'env set SERVICE NAME', 'scale SERVICE=NUMBER', 'rollout restart SERVICE');
+const pods = 'pod|pods|po|container|containers';
+const deployments = 'deployment|deployments|deploy|statefulset|statefulsets|daemonset|daemonsets';
+
+/** By their first words. `|` separates the alternatives of a word, and `*` is any word. The longest match counts. */
+export const habits: Readonly<Record<string, Habit>> = {
+  // Docker and Docker Compose
+  ps: instances,
+  'container ls|list|ps': instances,
+  'ls|list': { runs: 'stack list', ignores: ['-a', '--all'] },
+  restart: { runs: 'rollout restart' },
+  inspect: { runs: 'describe service' },
+  stats: { runs: 'top', ignores: ['--no-stream'] },
+  'info|cluster-info': { runs: 'status' },
+  version: { runs: '--version' },
+  whoami: { runs: 'auth whoami' },
+  'up|deploy': deploy,
+  create: use('stack deploy STACK', 'apply -f FILE'),
+  'down|rm|remove': remove,
+  'stop|kill|pause': use('stack stop STACK [SERVICE]', 'scale SERVICE=0'),
+  'start|unpause': use('stack start STACK [SERVICE]', 'scale SERVICE=1'),
+  update,
+  rollback: use('stack rollback STACK', 'rollout undo SERVICE'),
+  restore: use('backup restore SERVICE', 'db restore SERVER --at TIME'),
+  pull: use('stack pull STACK [SERVICE]'),
+  push: use('image push IMAGE'),
+  build: use('stack deploy STACK --build'),
+  attach: use('logs SERVICE --follow', 'exec SERVICE sh'),
+  port: use('stack status STACK', 'port-forward SERVICE PORT'),
+  config: use('compose convert', 'context list', 'edit cluster'),
+  images: { runs: 'get services' },
+  'image ls|list': { runs: 'get services' },
+  'compose ls': { runs: 'stack list' },
+  'compose config': { runs: 'compose convert' },
+  'compose up|build': deploy,
+  'compose down|rm': use('stack delete STACK'),
+  'compose ps': use('stack status STACK'),
+  ...Object.fromEntries(['logs', 'pull', 'restart', 'start', 'stop'].map((verb) => [`compose ${verb}`, use(`stack ${verb} STACK [SERVICE]`)])),
+  ...Object.fromEntries(['cp', 'exec', 'run'].map((verb) => [`compose|container ${verb}`, { runs: verb }])),
+  container: use('get instances', 'logs SERVICE', 'exec SERVICE COMMAND', 'stack --help'),
+  'volume create': use('explain volumes'),
+  'volume prune': use('volume list', 'volume delete VOLUME'),
+  'network ls|list|create|inspect': use('explain service-discovery', 'get addresses'),
+  'env ls|list|get|show': use('stack env STACK [SERVICE]'),
+  'domain ls|list': { runs: 'tls list' },
+  // Swarm
+  'service|services ls|list': { runs: 'get services' },
+  'service ps': instances,
+  'service logs': { runs: 'logs' },
+  'service scale': { runs: 'scale' },
+  'service inspect': { runs: 'describe service', ignores: ['--pretty'] },
+  'service restart': { runs: 'rollout restart' },
+  'service create': deploy,
+  'service update': update,
+  'service rollback': use('rollout undo SERVICE'),
+  'service rm|remove|delete': use('delete service SERVICE'),
+  'service|services': use('get services', 'logs SERVICE', 'scale SERVICE=NUMBER', 'rollout --help', 'stack --help'),
+  'stack ps|services': { runs: 'stack status' },
+  'stack up': deploy,
+  'stack down': use('stack delete STACK'),
+  'stack config': use('compose convert', 'stack export STACK'),
+  'node inspect': { runs: 'describe node', ignores: ['--pretty'] },
+  'node ps': use('describe node NODE'),
+  'node update': use('node drain NODE', 'node uncordon NODE', 'node label NODE NAME=VALUE'),
+  'node promote|demote': use('control-plane add NODE', 'control-plane remove NODE'),
+  'node rm|remove': use('node leave NODE', 'node delete NODE'),
+  'secret create * *': use('secret create NAME --from-file FILE'),
+  'secret inspect': { runs: 'secret history' },
+  'volume inspect': { runs: 'volume show' },
+  swarm: use('install', 'node add HOST', 'node token create'),
+  // kubectl
+  [`get ${pods}`]: instances,
+  [`get ${deployments}`]: { runs: 'get services', ignores: ['-A', '--all-namespaces'] },
+  'get all': { runs: 'status' },
+  'get cronjob|cronjobs': { runs: 'job list' },
+  'get pv|pvc': { runs: 'volume list' },
+  'get ns|namespace|namespaces': { runs: 'stack list' },
+  [`describe ${pods}`]: { runs: 'describe instance' },
+  [`describe ${deployments}`]: { runs: 'describe service' },
+  [`edit ${deployments}`]: use('stack edit STACK', 'edit service SERVICE'),
+  [`delete ${pods}`]: use('rollout restart SERVICE'),
+  [`delete ${deployments}`]: remove,
+  [`scale ${deployments} *`]: use('scale SERVICE=NUMBER'),
+  ...Object.fromEntries(['history', 'restart', 'status', 'undo'].map((verb) => [`rollout ${verb} ${deployments} *`, use(`rollout ${verb} SERVICE`)])),
+  [`top ${pods}`]: { runs: 'top instances' },
+  'top node': { runs: 'top nodes' },
+  cordon: { runs: 'node cordon' },
+  uncordon: { runs: 'node uncordon' },
+  drain: use('node drain NODE --wait'),
+  label: use('node label NODE NAME=VALUE'),
+  expose: use('domain add SERVICE HOST', 'explain ports'),
+  'set|patch': update,
+  'api-resources': { runs: 'explain' },
+  'config get-contexts|current-context': { runs: 'context list' },
+  'config use-context': { runs: 'context use' },
+};
+
+/** Groups differ in their verb for this. */
+const removals = ['rm', 'remove', 'delete', 'revoke', 'end', 'logout'];
+
+const subcommand = (parent: Command, name: string | undefined): Command | undefined => parent.commands.find((one) => one.name() === name);
+
+/** Returns the positions of the words before the first option of a command. Global options may be among them. */
+function leadingWords(program: Command, args: readonly string[]): number[] {
+  const found: number[] = [];
+  for (let at = 0; at < args.length; at++) {
+    const word = args[at] ?? '';
+    const option = program.options.find(({ long, short }) => [long, short].includes(word.split('=')[0]));
+    if (option?.required && !word.includes('=')) at++;
+    else if (!/^-./.test(word)) found.push(at);
+    else if (!option) break;
+  }
+  return found;
+}
+
+/** Returns the deepest command that the words name, and how many words that takes. */
+function commandOf(parent: Command, words: readonly string[], depth = 0): { command: Command; depth: number } {
+  const next = subcommand(parent, words[depth]);
+  return next ? commandOf(next, words, depth + 1) : { command: parent, depth };
+}
+
+/** Returns the habit that the words begin with, and the number of its words. */
+function habitOf(program: Command, words: readonly string[]): [length: number, Habit] | undefined {
+  const [listed] = Object.entries(habits)
+    .map(([pattern, habit]) => ({ parts: pattern.split(' '), habit }))
+    .filter(({ parts }) => parts.every((part, at) => at < words.length && (part === '*' || part.split('|').includes(words[at] ?? ''))))
+    .sort((a, b) => b.parts.length - a.parts.length);
+  if (listed) return [listed.parts.length, listed.habit];
+  const { command, depth } = commandOf(program, words);
+  const [own, word = ''] = [words.slice(0, depth).join(' '), words[depth]];
+  if (word === 'ls' && subcommand(command, 'list')) return [depth + 1, { runs: `${own} list` }];
+  const removal = depth > 0 && removals.includes(word) ? command.commands.find((one) => removals.includes(one.name())) : undefined;
+  if (removal) return [depth + 1, use([own, removal.name(), ...removal.registeredArguments.map((one) => one.name().toUpperCase())].join(' '))];
+  const subject = subjectOf(own, word);
+  return subject === undefined ? undefined : [depth + 1, { runs: `${own} ${subject}` }];
+}
+
+/** Translates `deployment/web` and `pod/ID` of kubectl. Returns undefined for other words, and in commands in which they may be paths. */
+function subjectOf(command: string, word: string): string | undefined {
+  const [, kind = '', name] = /^([a-z]+)\/(\S+)$/.exec(word) ?? [];
+  const ours = deployments.split('|').includes(kind) ? 'service' : pods.split('|').includes(kind) ? 'instance' : undefined;
+  if (ours === undefined) return undefined;
+  if (['get', 'describe', 'watch', 'why'].includes(command)) return `${ours}/${name}`;
+  return /^(logs|exec|port-forward|rollout \w+)$/.test(command) ? name : undefined;
+}
+
+/** Returns the arguments in our words. Throws `invalid_argument` with our command for a habit that does not run. */
+export function translateHabits(program: Command, args: readonly string[]): readonly string[] {
+  const places = leadingWords(program, args);
+  const words = places.map((at) => args[at] ?? '');
+  const { command, depth } = commandOf(program, words);
+  if (words[depth] === 'help' && command.commands.length > 0) {
+    const at = places[depth] ?? 0;
+    const isTopic = depth === 0 && words.length > 1 && !subcommand(program, words[1]) && !habitOf(program, words.slice(1));
+    return isTopic ? args.with(at, 'explain') : translateHabits(program, [...args.toSpliced(at, 1), '--help']);
+  }
+  const [length = 0, habit] = habitOf(program, words) ?? [];
+  if (!habit) return args;
+  if ('use' in habit) {
+    // Only the words of the table are quoted: a further one may be a password.
+    const typed = words.slice(0, Math.min(length, 2)).join(' ');
+    const problem = length > 2 ? `${typed} takes other arguments here` : `there is no command ${typed}`;
+    const lines = habit.use.map((one) => `${habit.use.length > 1 ? '\n  ' : ' '}${programName} ${one}`);
+    throw new PhotonError('invalid_argument', problem, { next: `Use${habit.use.length > 1 ? ' one of:' : ':'}${lines.join('')}` });
+  }
+  const replaced = places.slice(0, length);
+  return args.flatMap((word, at) => {
+    if (at === replaced[0]) return habit.runs.split(' ');
+    return replaced.includes(at) || habit.ignores?.includes(word) ? [] : [word];
+  });
+}
+
+const noNamespaces = 'There are no namespaces: the service web of the stack shop is named shop-web.';
+
+/** By the command, or `*` for all, and an option that it lacks. */
+const optionHints: Readonly<Record<string, string>> = {
+  '* -n|--namespace|-A|--all-namespaces': noNamespaces,
+  'stack deploy -d|--detach': 'Omit it: the command waits only with --wait.',
+  'stack deploy --remove-orphans': 'Use --prune.',
+  'stack deploy --with-registry-auth': `Log the cluster in once: ${programName} registry login HOST --user NAME`,
+  'stack delete -v|--volumes': `Volumes always stay. To delete one afterwards: ${programName} volume delete VOLUME`,
+  'get -w|--watch': `Use: ${programName} watch KIND`,
+  'scale --replicas': `Use: ${programName} scale SERVICE=NUMBER`,
+  'run -d|--detach|-p|--publish|-v|--volume|--name|--image': `To start an app, write a compose file, and run: ${programName} stack deploy STACK`,
+  'delete -f|--file': `Name the records: ${programName} delete KIND ID`,
+  'logs -p': 'Use --previous.',
+};
+
+/** Returns a line of advice if an error of the parser is about an option that users know from elsewhere; otherwise nothing. */
+export function optionHint(command: Command, words: string, error: string): string {
+  const flag = /^error: unknown option '([^'=]+)/.exec(error)?.[1];
+  if (flag === undefined || command.commands.length > 0) return '';
+  if (['-y', '--yes'].includes(flag)) {
+    const grants = command.options.some(({ long }) => long === '--allow-host-access');
+    return grants ? 'This command asks only before it grants host access: see --allow-host-access.\n' : 'Omit it: this command needs no --yes.\n';
+  }
+  if (['-f', '--force'].includes(flag) && command.options.some(({ long }) => long === '--yes')) return 'To confirm, use --yes.\n';
+  const [, hint] =
+    Object.entries(optionHints).find(([key]) => {
+      const at = key.lastIndexOf(' ');
+      return ['*', words].includes(key.slice(0, at)) && key.slice(at + 1).split('|').includes(flag);
+    }) ?? [];
+  return hint === undefined ? '' : `${hint}\n`;
+}

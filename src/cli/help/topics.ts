@@ -1,0 +1,236 @@
+// The topics of `explain`: tasks that are settings of a compose file or a manifest, and so have no command.
+
+export interface Topic {
+  /** Fits one line of the list. */
+  summary: string;
+  /** Other words by which users ask for it. */
+  aliases?: readonly string[];
+  text: string;
+  /** A whole compose file. */
+  compose?: string;
+  /** Whole documents for `apply`. */
+  manifest?: string;
+  /** From the purpose to the line, as the examples of a command. */
+  examples?: Readonly<Record<string, string>>;
+  /** The fields of records, as `explain` takes them. */
+  fields?: readonly string[];
+  guides?: readonly string[];
+}
+
+const web = (lines: string): string => `services:\n  web:\n    image: example/web:1\n${lines.replaceAll(/^/gm, '    ')}`;
+
+export const topics: Readonly<Record<string, Topic>> = {
+  'health-check': {
+    summary: 'send requests only to replicas that are ready',
+    aliases: ['health', 'healthcheck', 'probe', 'readiness', 'liveness-probe'],
+    text: 'An instance gets requests only while its health check passes, and an update waits for that. Use `healthcheck` as with Docker Compose, or let the node send an HTTP request. An unhealthy app is restarted only with `restart_after_s`.',
+    compose: `${web(`expose: [8080]
+x-photoncloud:
+  health: { type: http, path: /healthz, restart_after_s: 60 }`)}
+  db:
+    image: postgres:17
+    healthcheck: { test: [CMD, pg_isready], interval: 5s }`,
+    fields: ['service.health'],
+    guides: ['health-checks'],
+  },
+  'resource-limits': {
+    summary: 'limit the CPU and the memory of a service',
+    aliases: ['resources', 'limits', 'memory', 'cpu'],
+    text: 'The limits hold for each replica, and also decide on which node it fits. An app that exceeds its memory limit is killed and restarted.',
+    compose: web(`deploy:
+  resources:
+    limits: { cpus: "0.5", memory: 256M }`),
+    examples: { 'See how much each service uses': 'top' },
+    fields: ['service.resources', 'quota'],
+    guides: ['resource-limits'],
+  },
+  'environment-variables': {
+    summary: 'configure a service',
+    aliases: ['env', 'environment'],
+    text: '`environment`, `env_file` and .env work as with Docker Compose. The cluster stores the values encrypted.',
+    compose: web('environment:\n  LOG_LEVEL: info'),
+    examples: { 'Change one without the file': 'echo debug | env set shop-web LOG_LEVEL', 'Print them': 'stack env shop' },
+    guides: ['environment-variables'],
+  },
+  secrets: {
+    summary: 'give a service a password or a key as a file',
+    aliases: ['passwords'],
+    text: 'Create the secret in the stack, and name it as an external one. The container reads it from /run/secrets/NAME.',
+    compose: `${web('secrets: [db_password]')}\nsecrets:\n  db_password: { external: true }`,
+    examples: { 'Create it before you deploy': 'secret create db_password --stack shop --generate' },
+    fields: ['service.run.secrets'],
+    guides: ['secrets'],
+  },
+  volumes: {
+    summary: 'keep data across updates',
+    aliases: ['storage'],
+    text: 'A named volume is created on the node where the service first runs, and the service then stays there. The data remains even after you delete the stack. Replicas on different nodes do not share a volume.',
+    compose: `${web('volumes: ["data:/var/lib/app"]')}\nvolumes:\n  data:`,
+    examples: { 'See where the data is': 'volume list' },
+    fields: ['service.run.volumes'],
+    guides: ['volumes'],
+  },
+  'bind-mount': {
+    summary: 'mount a directory of the host',
+    aliases: ['bind-mounts', 'mount', 'host-path'],
+    text: "A bind mount of a node's directory needs an operator's grant, for which `stack deploy` asks. It is backed up only on request.",
+    compose: web('volumes: ["/srv/photos:/photos"]'),
+    examples: {
+      'Grant the access without a question': 'stack deploy shop --allow-host-access',
+      'Back the directory up': 'backup include /srv/photos',
+    },
+    fields: ['service.run.volumes'],
+    guides: ['bind-mounts'],
+  },
+  'backup-schedule': {
+    summary: 'choose when backups run, and how long they stay',
+    aliases: ['backups', 'retention'],
+    text: 'Once the cluster has a backup target, volumes are backed up daily. `backup` changes that: for a service, at the top of a compose file for its stack, or with `edit cluster` for all.',
+    compose: `${web(`volumes: ["data:/var/lib/app"]
+x-photoncloud:
+  backup: { schedule: "0 3 * * *", keep: { daily: 7, weekly: 4 } }`)}
+volumes:
+  data:`,
+    examples: { 'Add a target': 'backup target add offsite https://s3.example.com/backups', 'See the backups': 'backup list' },
+    fields: ['service.backup', 'cluster.backup'],
+    guides: ['volume-backups'],
+  },
+  'cron-job': {
+    summary: 'run a command on a schedule',
+    aliases: ['cron', 'cronjob', 'cron-jobs', 'schedule'],
+    text: 'A cron job is a service of the kind `job` with a `schedule`. Each run starts a new container.',
+    compose: `services:
+  report:
+    image: example/web:1
+    command: [./manage.py, report]
+    x-photoncloud:
+      kind: job
+      schedule: { cron: "30 2 * * *", time_zone: Europe/Berlin }`,
+    examples: { 'See when it runs next': 'job list', 'Run it now': 'job run shop-report', 'Read its output': 'job logs shop-report' },
+    fields: ['service.schedule', 'service.job'],
+    guides: ['cron-jobs'],
+  },
+  routes: {
+    summary: 'domains, HTTPS, redirects and basic authentication',
+    aliases: ['route', 'domain', 'domains', 'https', 'reverse-proxy', 'redirect'],
+    text: "A route leads a host name and a path to a service, through the built-in reverse proxy. Point the name at an ingress node: a public name then gets a certificate from Let's Encrypt. For a private name, set `tls: internal`.",
+    compose: web(`expose: [8080]
+x-photoncloud:
+  routes:
+    - { host: example.org }
+    - { host: example.org, path: /admin, allow: [10.0.0.0/8] }
+    - { host: www.example.org, redirect: { to: "https://example.org" } }`),
+    examples: { 'Add a domain without the file': 'domain add shop-web shop.example.org', 'See the certificates': 'tls list' },
+    fields: ['service.routes'],
+    guides: ['routes', 'https'],
+  },
+  ports: {
+    summary: 'publish a TCP or UDP port',
+    aliases: ['port', 'publish'],
+    text: '`ports` works as with Docker Compose: the port is open on the node that runs the service. For a port on all ingress nodes, use a route with `listen`.',
+    compose: `${web('ports: ["8080:80"]')}
+  mqtt:
+    image: example/mqtt:1
+    expose: [1883]
+    x-photoncloud:
+      routes: [{ listen: 1883, protocol: tcp }]`,
+    examples: { 'See at which address a port is open': 'stack status shop' },
+    fields: ['service.run.publish', 'service.routes'],
+    guides: ['ports'],
+  },
+  'service-discovery': {
+    summary: 'let services call each other by name',
+    aliases: ['dns', 'networks', 'load-balancing'],
+    text: 'The services of a stack call each other by their names in the compose file, on any node, and calls are balanced over the ready replicas. Stacks that name the same external network can call each other too. You need not create that network.',
+    compose: `${web('networks: [default, shared]')}\nnetworks:\n  shared: { external: true }`,
+    guides: ['service-discovery'],
+  },
+  'network-policy': {
+    summary: 'allow or deny calls between services',
+    aliases: ['network-policies'],
+    text: 'Services without a common network may call each other only if a policy allows it. `environment` is that of the cluster, by default prod.',
+    manifest: `kind: MTLSPolicy
+policy_id: blog-to-shop-db
+environment: prod
+source_service: blog-web
+target_service: shop-db
+access: allow`,
+    examples: { 'Check a call': 'policy explain blog-web shop-db' },
+    fields: ['policy'],
+    guides: ['network-policies'],
+  },
+  placement: {
+    summary: 'choose the number of replicas, and their nodes',
+    aliases: ['replicas', 'scaling', 'constraints'],
+    text: 'Replicas are spread over the nodes. A constraint on `node.labels` or `node.id` limits these. With `mode: global`, each node runs one.',
+    compose: web(`deploy:
+  replicas: 3
+  placement:
+    constraints: [node.labels.disk == ssd]`),
+    examples: { 'Label a node': 'node label node-2 disk=ssd', 'See where the replicas run': 'get instances shop-web' },
+    fields: ['service.placement'],
+    guides: ['scaling', 'placement'],
+  },
+  'rolling-update': {
+    summary: 'zero-downtime deployments, canaries, automatic rollback',
+    aliases: ['zero-downtime', 'canary', 'update', 'rollback'],
+    text: 'By default, a new instance must be ready before an old one stops. A service with a writable volume or a published port stops first, and so has a short downtime. With `canary: 1`, an update waits for `rollout promote`.',
+    compose: web(`expose: [8080]
+x-photoncloud:
+  health: { type: http, path: /healthz }
+  update: { auto_rollback: true, deadline_s: 300 }`),
+    examples: { 'Roll back by hand': 'rollout undo shop-web' },
+    fields: ['service.update'],
+    guides: ['rollouts', 'canary'],
+  },
+  'image-updates': {
+    summary: 'deploy new images of a tag automatically',
+    aliases: ['auto-update', 'watchtower'],
+    text: 'If the tag has moved at a time of the schedule, the cluster rolls the new image out. A service with data is backed up first.',
+    compose: web('x-photoncloud:\n  update: { follow: { schedule: "0 4 * * *" } }'),
+    examples: { 'Update the images once': 'stack pull shop' },
+    fields: ['service.update.follow'],
+    guides: ['images'],
+  },
+  sso: {
+    summary: 'single sign-on with an OIDC provider',
+    aliases: ['single-sign-on', 'openid'],
+    text: "Register a client at your provider, with the redirect URI https://HOST:PORT/v1/login/oidc/callback, where HOST:PORT is the dashboard's address. For the CLI, allow the device flow. Then apply the settings as an admin. `roles` maps the provider's groups to roles.",
+    manifest: `kind: OidcSettings
+issuer: https://login.example.org
+client_id: photoncloud
+roles:
+  - { group: ops, role: operator }
+  - { group: shop-team, role: deployer, stack: shop }`,
+    examples: { 'Save the secret of the client': 'secret set _cluster/oidc' },
+    fields: ['oidc'],
+    guides: ['sso'],
+  },
+  'high-availability': {
+    summary: 'survive the loss of a machine',
+    aliases: ['ha', 'failover', 'floating-address'],
+    text: 'You need three nodes, a control plane on all of them, at least two replicas of each app, and a floating address for your domains. Data in a volume is on one node: use a replicated database, or backups.',
+    examples: {
+      'Run the control plane on three machines': 'control-plane add 10.0.0.2 10.0.0.3',
+      'Add a line such as floating_address: 10.0.0.100': 'edit cluster',
+      'Run PostgreSQL with failover': 'db create postgres:17 main --replicas 3',
+      'See what would still not survive': 'doctor availability',
+    },
+    fields: ['cluster.floating_address'],
+    guides: ['high-availability'],
+  },
+  manifest: {
+    summary: 'describe a service without a compose file',
+    aliases: ['manifests', 'x-photoncloud'],
+    text: 'A manifest is a record with its `kind`, in YAML or JSON. In a compose file, the fields of a service that Docker Compose does not know go below `x-photoncloud`.',
+    manifest: `kind: Service
+name: hello
+protocol: http
+ports: { http: 8080 }
+replicas: 2
+run: { image: example/hello:1 }
+routes: [{ host: hello.example.org }]`,
+    fields: ['service'],
+    guides: ['deploy'],
+  },
+};

@@ -38,7 +38,7 @@ $(validators): node_modules/.setup schemas/generators/validators.ts src/model/co
 build: $(validators) ## Build the single-file executables in dist/
 	node build.ts
 
-package: build ## Build a .deb, an .rpm and a tarball for amd64 and arm64 in dist/. Needs dpkg-deb and rpmbuild
+package: build ## Build a .deb, an .rpm and a tarball for amd64 and arm64, and the npm package of the CLI, in dist/. Needs dpkg-deb and rpmbuild
 	@e2e/setup.sh package
 	node src/package/main.ts
 

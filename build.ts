@@ -6,11 +6,9 @@ import { builtinModules, createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { build, type Metafile, type Plugin } from 'esbuild';
 import { bundleDashboard } from '#controller/dashboard/bundle.ts';
-import { nativeName, type ProgramName, programs } from '#package/programs.ts';
+import { minNodeVersion, nativeName, packageName, type ProgramName, programs } from '#package/programs.ts';
 
 const root = import.meta.dirname;
-
-const minNodeVersion = 24;
 
 /** Uses only syntax that every Node.js version understands, and runs before everything else. */
 const refuseOldNode = (name: ProgramName): string =>
@@ -274,7 +272,7 @@ if (import.meta.main) {
   const outDir = join(root, 'dist');
   // Removes old files that are no longer built, so that they are not run by mistake. Packages stay, and `.new` may be of a parallel build.
   for (const entry of await readdir(outDir).catch(() => [])) {
-    if (!(entry in programs) && entry !== nativeName && !/^photoncloud[-_]\d|^SHA256SUMS$|\.new$/.test(entry))
+    if (!(entry in programs) && entry !== nativeName && !packageName.test(entry) && !entry.endsWith('.new'))
       await rm(join(outDir, entry), { recursive: true, force: true });
   }
   await buildPrograms(outDir);

@@ -45,6 +45,7 @@ test('the package installs without Node.js, with completions and man pages', asy
   await copyTo(one, await ownDeb(), '/tmp/photoncloud.deb');
   assert.match(await one.must('apt-get install -y /tmp/photoncloud.deb'), /sudo photoncloud-ctl install/);
   await one.must('! command -v node; test -s /usr/share/bash-completion/completions/photoncloud-ctl');
+  await one.must('pcctl --version; cd /usr/share; ls bash-completion/completions/pcctl man/man1/pcctl.1.gz');
   assert.match(await one.must('zcat /usr/share/man/man1/photoncloud-ctl.1.gz'), /\.SS photoncloud\\-ctl node add/);
   assert.match((await one.run('photoncloud-ctl install', { user })).stderr, /needs root/);
 });
@@ -146,7 +147,7 @@ test('removing the package keeps the data, and install starts the cluster again'
   await one.must('docker exec $(docker ps -q) sh -c "echo kept >/data/file"; apt-get remove -y photoncloud');
   const left =
     'docker ps -aq; nft list ruleset | grep -i photoncloud; ip route show table local | grep 10.211; pgrep -a "node|caddy|photon"';
-  assert.equal((await one.run(`${left}; ls /etc/systemd/system /opt | grep photoncloud`)).stdout, '');
+  assert.equal((await one.run(`${left}; ls /etc/systemd/system /opt | grep photoncloud; ls /usr/bin | grep -x pcctl`)).stdout, '');
   await one.must('apt-get install -y /tmp/photoncloud.deb; photoncloud-ctl install');
   await routeAnswers(one);
   assert.equal(await one.must('docker exec $(docker ps -q) cat /data/file'), 'kept\n');
@@ -154,7 +155,7 @@ test('removing the package keeps the data, and install starts the cluster again'
 
 test('uninstall deletes data only with --purge and a confirmation', async () => {
   assert.equal((await withSudo('uninstall --purge')).code, 2);
-  await onAll([one, two], (machine) => machine.must('photoncloud-ctl uninstall --purge --yes'));
+  await onAll([one, two], (machine) => machine.must('pcctl uninstall --purge --yes'));
   assert.equal((await one.run('docker volume ls -q; ls /etc /var/lib | grep photoncloud; grep photoncloud /etc/passwd')).stdout, '');
-  assert.equal((await two.run('ls /opt /usr/bin | grep photoncloud')).stdout, '');
+  assert.equal((await two.run('ls /opt /usr/bin | grep -e photoncloud -e ^pcctl')).stdout, '');
 });

@@ -15,7 +15,9 @@ const notice = '<!-- Made from src/cli/ by `make generate`. Do not edit. -->';
 function markdown(text: string): string {
   const literal = /(`[^`]*`|(?<![\w-])--[a-z][a-z-]*|\b(?:https|sftp|smtp):\/\/\S*[^\s.,;)])/;
   const parts = text.split(literal);
-  return parts.map((part, at) => (at % 2 === 0 ? part.replaceAll(/[<*[\]]/g, '\\$&') : part.startsWith('`') ? part : `\`${part}\``)).join('');
+  return parts
+    .map((part, at) => (at % 2 === 0 ? part.replaceAll(/[<*[\]]/g, '\\$&') : part.startsWith('`') ? part : `\`${part}\``))
+    .join('');
 }
 
 function table(head: string, rows: readonly (readonly [string, string])[]): string[] {
@@ -27,7 +29,10 @@ function table(head: string, rows: readonly (readonly [string, string])[]): stri
 function lists(parent: Command, title: (name: string) => string, linkOf: (words: string) => string): string[] {
   return [...Map.groupBy(listedIn(parent), (command) => command.helpGroup().replace(/:$/, ''))].flatMap(([group, commands]) => [
     ...(group === '' ? [] : [title(group)]),
-    ...table('command', commands.map((command) => [`[\`${wordsOf(command)}\`](${linkOf(wordsOf(command))})`, command.summary()])),
+    ...table(
+      'command',
+      commands.map((command) => [`[\`${wordsOf(command)}\`](${linkOf(wordsOf(command))})`, command.summary()]),
+    ),
   ]);
 }
 
@@ -45,9 +50,19 @@ function section(command: Command): string[] {
   return [
     markdown(command.description()),
     ...(subcommands.length > 0 ? [] : [`\`\`\`text\n${help.commandUsage(command)}\n\`\`\``]),
-    ...lists(command, (group) => `**${group}**`, (own) => `#${own.replaceAll(' ', '-')}`),
-    ...table('argument', command.registeredArguments.map((argument) => [`\`${argument.name()}\``, help.argumentDescription(argument)])),
-    ...table('option', command.options.filter((option) => !option.hidden).map((option) => [`\`${option.flags}\``, optionText(option)])),
+    ...lists(
+      command,
+      (group) => `**${group}**`,
+      (own) => `#${own.replaceAll(' ', '-')}`,
+    ),
+    ...table(
+      'argument',
+      command.registeredArguments.map((argument) => [`\`${argument.name()}\``, help.argumentDescription(argument)]),
+    ),
+    ...table(
+      'option',
+      command.options.filter((option) => !option.hidden).map((option) => [`\`${option.flags}\``, optionText(option)]),
+    ),
     ...(lines.length > 0 ? [lines.length > 1 ? 'Examples:' : 'Example:', `\`\`\`sh\n${lines.join('\n\n')}\n\`\`\``] : []),
     ...(guides.length > 0 ? [`${guides.length > 1 ? 'Guides' : 'Guide'}: ${guides.map(guideLink).join(', ')}.`] : []),
     ...subcommands.flatMap((one) => [`## ${wordsOf(one)}`, ...section(one)]),
@@ -60,10 +75,15 @@ const index = [
   notice,
   `These pages list every command of \`${programName}\` with its arguments, options and examples. \`${programName} COMMAND --help\` prints the same, and \`${shortName}\` is the short name of the program.`,
   'For the options that all commands share, output formats and exit codes, see [the command line](../cli.md). If you know Docker or kubectl, start with [their commands and ours](../../guides/verbs.md).',
-  ...lists(program, (group) => `## ${group}`, (name) => `${name}.md`),
+  ...lists(
+    program,
+    (group) => `## ${group}`,
+    (name) => `${name}.md`,
+  ),
 ];
 const pages = new Map([['index.md', index]]);
-for (const command of listedIn(program)) pages.set(`${command.name()}.md`, [`# ${programName} ${command.name()}`, notice, ...section(command)]);
+for (const command of listedIn(program))
+  pages.set(`${command.name()}.md`, [`# ${programName} ${command.name()}`, notice, ...section(command)]);
 
 mkdirSync(directory, { recursive: true });
 for (const name of new Set([...pages.keys(), ...readdirSync(directory)])) {

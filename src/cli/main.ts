@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline';
 import { isatty } from 'node:tty';
 import { buffer } from 'node:stream/consumers';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
+import { needsFullPackage } from '#model/install/installation.ts';
 import { runMain } from '#platform/program/main.ts';
 import { become, findBeside } from '#platform/system/exec.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -16,7 +17,8 @@ import { runCommand } from './program.ts';
 async function ask(question: string, isSecret: boolean, signal: AbortSignal): Promise<string> {
   if (isSecret) setTerminal('-echo');
   process.stderr.write(question);
-  const lines = createInterface({ input: process.stdin, signal });
+  // Windows has no stty. As a terminal without an output, readline echoes nothing.
+  const lines = createInterface({ input: process.stdin, signal, terminal: isSecret && process.platform === 'win32' });
   const { value = '' } = (await lines[Symbol.asyncIterator]().next()) as { value?: string };
   lines.close();
   if (isSecret) {
@@ -63,7 +65,7 @@ function operator(): string {
 async function becomeOurs(name: string, args: readonly string[]): Promise<void> {
   const path = await findBeside(name);
   if (path !== undefined) become(path, args);
-  throw new PhotonError('not_found', `${name} is neither in the PATH nor beside this program`, { next: 'Install it on this machine' });
+  throw new PhotonError('not_found', `${name} is neither in the PATH nor beside this program`, { next: needsFullPackage });
 }
 
 // A reader that closes the pipe early, such as `| head`, is not an error.

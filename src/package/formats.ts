@@ -4,7 +4,7 @@ import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { architectures, installPaths, linkedPrograms } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import type { Release } from '#platform/system/release.ts';
+import { type Release, removeShortLinkScript } from '#platform/system/release.ts';
 
 const packagedRelease = '/usr/lib/photoncloud';
 const summary = 'runs containers and processes on your own Linux machines';
@@ -13,6 +13,7 @@ const description = 'PhotonCloud places apps on machines, updates them without f
 const afterInstall = `${packagedRelease}/photoncloud-ctl machine activate`;
 /** The machine may have refused the package's own release. The package must go also if Docker was removed first. */
 const beforeRemoval = `${installPaths.current}/photoncloud-ctl uninstall --yes || true`;
+const afterRemoval = `{ ${removeShortLinkScript()}; rm -rf ${installPaths.root}; }`;
 
 /** Calls `pack` with a directory that has the files of a package as they are installed. */
 async function withTree(release: Release, pack: (tree: string) => Promise<unknown>): Promise<void> {
@@ -57,7 +58,7 @@ Description: ${summary}
     await write('control', control);
     await write('postinst', `#!/bin/sh\n[ "$1" != configure ] || ${afterInstall}\n`);
     await write('prerm', `#!/bin/sh\n[ "$1" != remove ] || ${beforeRemoval}\n`);
-    await write('postrm', `#!/bin/sh\n[ "$1" != remove ] || rm -rf ${installPaths.root}\n`);
+    await write('postrm', `#!/bin/sh\n[ "$1" != remove ] || ${afterRemoval}\n`);
     await runProgram('sh', ['-c', 'cd "$0" && chmod 755 . p* && chmod 644 control', join(tree, 'DEBIAN')]);
     await runProgram('dpkg-deb', [
       '--root-owner-group',
@@ -92,7 +93,7 @@ ${afterInstall}
 %preun
 [ "$1" != 0 ] || ${beforeRemoval}
 %postun
-[ "$1" != 0 ] || rm -rf ${installPaths.root}
+[ "$1" != 0 ] || ${afterRemoval}
 %files
 %defattr(-,root,root,-)
 ${packagedRelease}

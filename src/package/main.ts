@@ -1,4 +1,4 @@
-// make package: writes the packages of all architectures to dist/, or to the given directory, with their checksums.
+// make package: writes the packages of all architectures and the npm package to dist/, or to the given directory, with their checksums.
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
@@ -7,6 +7,8 @@ import { architectures } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { version } from '#platform/version.ts';
 import { packDeb, packRpm, packTarball } from './formats.ts';
+import { packNpm } from './npm.ts';
+import { packageName } from './programs.ts';
 import { buildRelease } from './release.ts';
 
 const programDir = join(import.meta.dirname, '../../dist');
@@ -14,7 +16,7 @@ const outDir = resolve(process.argv[2] ?? programDir);
 const work = await mkdtemp(join(tmpdir(), 'photoncloud-package-'));
 try {
   await mkdir(outDir, { recursive: true });
-  for (const name of await readdir(outDir)) if (/^photoncloud[-_]\d/.test(name)) await rm(join(outDir, name));
+  for (const name of await readdir(outDir)) if (packageName.test(name)) await rm(join(outDir, name));
   const names = await Promise.all(
     Object.values(architectures).map(async (arch) => {
       const release = await buildRelease(programDir, join(work, arch, `photoncloud-${version}`), { version, format: formatVersion, arch });
@@ -26,7 +28,9 @@ try {
       return files;
     }),
   );
-  await writeFile(join(outDir, 'SHA256SUMS'), await runProgram('env', ['-C', outDir, 'sha256sum', ...names.flat()]));
+  const cli = basename(await packNpm(programDir, join(work, 'npm'), outDir));
+  process.stdout.write(`${cli}\n`);
+  await writeFile(join(outDir, 'SHA256SUMS'), await runProgram('env', ['-C', outDir, 'sha256sum', ...names.flat(), cli]));
 } finally {
   await rm(work, { recursive: true, force: true });
 }

@@ -19,9 +19,9 @@ before(async () => {
 });
 after(() => scratch?.close());
 
-test('each of the six packages has a checksum, and all contain the same release', async () => {
-  assert.equal((await shell('sha256sum --check SHA256SUMS')).match(/: OK$/gm)?.length, 6);
-  const files = readdirSync(join(dir, 'out')).flatMap((name) => (name === 'SHA256SUMS' ? [] : [join(dir, 'out', name)]));
+test('each package has a checksum, and the six for machines contain the same release', async () => {
+  assert.equal((await shell('sha256sum --check SHA256SUMS')).match(/: OK$/gm)?.length, 7);
+  const files = readdirSync(join(dir, 'out')).flatMap((name) => (/^SHA256SUMS$|\.tgz$/.test(name) ? [] : [join(dir, 'out', name)]));
   await withReleases(files, async (releases) => {
     assert.equal(new Set(releases.map(({ id }) => id)).size, 1);
     assert.deepEqual(releases.map(({ arch }) => arch).sort(), ['amd64', 'amd64', 'amd64', 'arm64', 'arm64', 'arm64']);

@@ -13,3 +13,9 @@ export type ProgramName = keyof typeof programs;
 
 /** The native part of LMDB, in the same directory as the store's program. */
 export const nativeName = 'photoncloud-chainfire.node';
+
+/** Matches the files that `make package` writes. */
+export const packageName = /^photoncloud(-ctl)?[-_]\d|^SHA256SUMS$/;
+
+/** The oldest major version of Node.js that runs them. */
+export const minNodeVersion = 24;

@@ -6,10 +6,10 @@ import { copyFile, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:
 import { dirname, join } from 'node:path';
 import { nativeName, programs } from './programs.ts';
 import { scripts } from '#cli/completion/scripts.ts';
-import type { Architecture, ReleaseInfo } from '#model/install/installation.ts';
+import { type Architecture, type ReleaseInfo, shortName } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Release } from '#platform/system/release.ts';
-import { manPages } from './man-pages.ts';
+import { manPage } from './man-pages.ts';
 
 const root = join(import.meta.dirname, '../..');
 const npmArchitectures = { amd64: 'x64', arm64: 'arm64' } as const;
@@ -20,10 +20,11 @@ const npmArchitectures = { amd64: 'x64', arm64: 'arm64' } as const;
  */
 const launcher = `#!/bin/sh\n':' //; own=$(readlink -f "$0"); export MALLOC_ARENA_MAX=1; exec "\${own%/*}/node" "$own" "$@"\n`;
 
-const completionFiles: Readonly<Record<string, string>> = {
-  bash: 'bash-completion/completions/photoncloud-ctl',
-  zsh: 'zsh/site-functions/_photoncloud-ctl',
-  fish: 'fish/vendor_completions.d/photoncloud-ctl.fish',
+/** Bash and fish load the file with the name of the command. Zsh reads the names in it. */
+const completionFiles: Readonly<Record<string, readonly string[]>> = {
+  bash: ['bash-completion/completions/photoncloud-ctl', `bash-completion/completions/${shortName}`],
+  zsh: ['zsh/site-functions/_photoncloud-ctl'],
+  fish: ['fish/vendor_completions.d/photoncloud-ctl.fish', `fish/vendor_completions.d/${shortName}.fish`],
 };
 
 /** `programDir`: as `buildPrograms` has written it. `dir` must not exist. */
@@ -41,8 +42,10 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
       0o755,
     );
   for (const [name, text] of await units()) await write(`units/${name}`, text);
-  for (const [shell, name] of Object.entries(completionFiles)) await write(`share/${name}`, scripts[shell] ?? '');
-  for (const [name, text] of await manPages(programDir, info.version)) await write(`share/man/man1/${name}.1`, text);
+  for (const [shell, names] of Object.entries(completionFiles))
+    for (const name of names) await write(`share/${name}`, scripts[shell] ?? '');
+  for (const name of Object.keys(programs)) await write(`share/man/man1/${name}.1`, await manPage(programDir, name, info.version));
+  await write(`share/man/man1/${shortName}.1`, '.so man1/photoncloud-ctl.1\n');
   const release = { id: `${info.version}-${digest.copy().digest('hex').slice(0, 8)}`, ...info };
   await write('release.json', `${JSON.stringify(release)}\n`);
   const node = await npmPackage(`node-linux-${npmArchitectures[info.arch]}`, process.versions.node);

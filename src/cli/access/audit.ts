@@ -20,9 +20,7 @@ export function addAuditCommands(program: Command): void {
     .option('--action <action>', 'only this action, such as record_updated or node_joined')
     .option('--limit <number>', 'at most this many records, the newest ones', positiveNumber)
     .run((context, options) => list(context, options));
-  audit
-    .command('verify')
-    .run((context) => verify(context));
+  audit.command('verify').run((context) => verify(context));
 }
 
 async function list(context: Context, filter: AuditFilter): Promise<void> {

@@ -8,17 +8,15 @@ import { visible } from '#platform/terminal.ts';
 
 export function addAuthCommands(program: Command): void {
   const group = program.command('auth');
-  group
-    .command('whoami')
-    .run(async (context) => {
-      const person = await context.ops.whoAmI();
-      printText(context, person, ({ name, roles }) => {
-        const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack]);
-        return renderTable(['NAME', 'ROLE', 'STACK'], rows, context.terminal.colour);
-      });
-      if (roleIn(person) === 'operator' && (await context.ops.canI({ operation: 'inviteUser' })).allowed)
-        context.terminal.err("As root on a controller's machine, you are admin for user, token, session, passkey and dashboard\n");
+  group.command('whoami').run(async (context) => {
+    const person = await context.ops.whoAmI();
+    printText(context, person, ({ name, roles }) => {
+      const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack]);
+      return renderTable(['NAME', 'ROLE', 'STACK'], rows, context.terminal.colour);
     });
+    if (roleIn(person) === 'operator' && (await context.ops.canI({ operation: 'inviteUser' })).allowed)
+      context.terminal.err("As root on a controller's machine, you are admin for user, token, session, passkey and dashboard\n");
+  });
   group
     .command('can-i <operation>')
     .option('--stack <stack>', 'for this stack')

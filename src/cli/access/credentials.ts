@@ -27,24 +27,18 @@ const groups = {
 } as const;
 
 export function addCredentialCommands(program: Command, env: Environment): void {
-  program
-    .command('dashboard')
-    .run((context) => dashboard(context, env));
+  program.command('dashboard').run((context) => dashboard(context, env));
   for (const [name, { done, end, list, verb }] of Object.entries(groups)) {
     const group = program.command(name);
     if (name === 'token') addCreateCommand(group);
-    group
-      .command('list')
-      .run(async (context) => printList(context, await context.ops[list]()));
-    group
-      .command(`${verb} <id>`)
-      .run(async (context, id) => {
-        const ended: CredentialSummary & { remaining?: RemainingAccess } = await context.ops[end]({ id });
-        printResult(context, ended, ({ remaining }) => {
-          context.terminal.out(`${name} ${id} ${done}\n`);
-          if (remaining) printRemaining(context, 'this token', remaining);
-        });
+    group.command('list').run(async (context) => printList(context, await context.ops[list]()));
+    group.command(`${verb} <id>`).run(async (context, id) => {
+      const ended: CredentialSummary & { remaining?: RemainingAccess } = await context.ops[end]({ id });
+      printResult(context, ended, ({ remaining }) => {
+        context.terminal.out(`${name} ${id} ${done}\n`);
+        if (remaining) printRemaining(context, 'this token', remaining);
       });
+    });
   }
 }
 

@@ -25,37 +25,29 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
     .option('--token-file <file>', 'file with an API token, or - for stdin (PHOTONCLOUD_TOKEN)')
     .option('--ca-fingerprint <sha256>', "fingerprint of the cluster's root CA (PHOTONCLOUD_CA_FINGERPRINT)")
     .runAlone(async (url, options) => (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host));
-  program
-    .command('logout')
-    .action(async () => {
-      const chosen = await chooseApi(program.opts(), env);
-      if (!chosen || 'url' in chosen)
-        throw new PhotonError('invalid_argument', 'no context is in use', { next: 'Name one with --context NAME' });
-      const login = await readLogin(env, chosen.context);
-      await (await import('#cli/api/log-in.ts')).endSessionOf(login, program.opts(), host);
-      await saveLogin(env, chosen.context, { ...login, credential: undefined });
-      terminal.out(`logged out of ${login.urls.join()}\n`);
-    });
+  program.command('logout').action(async () => {
+    const chosen = await chooseApi(program.opts(), env);
+    if (!chosen || 'url' in chosen)
+      throw new PhotonError('invalid_argument', 'no context is in use', { next: 'Name one with --context NAME' });
+    const login = await readLogin(env, chosen.context);
+    await (await import('#cli/api/log-in.ts')).endSessionOf(login, program.opts(), host);
+    await saveLogin(env, chosen.context, { ...login, credential: undefined });
+    terminal.out(`logged out of ${login.urls.join()}\n`);
+  });
   const contexts = program.command('context');
-  contexts
-    .command('list')
-    .action(() => list(host, program.opts()));
-  contexts
-    .command('use <context>')
-    .action(async (name) => {
-      if (name !== direct) await readLogin(env, name);
-      await useContext(env, name);
-      terminal.out(`commands now use ${name === direct ? 'the store directly' : `the context ${name}`}\n`);
-    });
-  contexts
-    .command('delete <context>')
-    .action(async (name) => {
-      await readLogin(env, name);
-      await deleteLogin(env, name);
-      const wasCurrent = (await currentContext(env)) === name;
-      if (wasCurrent) await useContext(env, direct);
-      terminal.out(`context ${name} deleted${wasCurrent ? '; commands now use the store directly' : ''}\n`);
-    });
+  contexts.command('list').action(() => list(host, program.opts()));
+  contexts.command('use <context>').action(async (name) => {
+    if (name !== direct) await readLogin(env, name);
+    await useContext(env, name);
+    terminal.out(`commands now use ${name === direct ? 'the store directly' : `the context ${name}`}\n`);
+  });
+  contexts.command('delete <context>').action(async (name) => {
+    await readLogin(env, name);
+    await deleteLogin(env, name);
+    const wasCurrent = (await currentContext(env)) === name;
+    if (wasCurrent) await useContext(env, direct);
+    terminal.out(`context ${name} deleted${wasCurrent ? '; commands now use the store directly' : ''}\n`);
+  });
 }
 
 async function list({ env, terminal }: LoginHost, { output = 'table' }: GlobalFlags): Promise<void> {

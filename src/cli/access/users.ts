@@ -9,16 +9,14 @@ const roleHelp = `${personRoles.join(', ')}; for one stack: deployer:STACK`;
 
 export function addUserCommands(program: Command): void {
   const group = program.command('user');
-  group
-    .command('list')
-    .run(async (context) => {
-      printTable(context, await context.ops.listUsers(), ['NAME', 'ROLES', 'STATE', 'LOGIN'], ({ methods, name, roles, state }) => [
-        name,
-        describeRoles(roles),
-        state,
-        methods.join(', '),
-      ]);
-    });
+  group.command('list').run(async (context) => {
+    printTable(context, await context.ops.listUsers(), ['NAME', 'ROLES', 'STATE', 'LOGIN'], ({ methods, name, roles, state }) => [
+      name,
+      describeRoles(roles),
+      state,
+      methods.join(', '),
+    ]);
+  });
   group
     .command('invite <name>')
     .option('--role <role>', `${roleHelp}; may be repeated`, addRole)
@@ -40,14 +38,12 @@ export function addUserCommands(program: Command): void {
         printRemaining(context, name, user.remaining);
       });
     });
-  group
-    .command('disable <name>')
-    .run(async (context, name) => {
-      printResult(context, await context.ops.disableUser({ name }), (remaining) => {
-        context.terminal.out(`user ${name} disabled; its sessions and personal tokens have ended\n`);
-        printRemaining(context, name, remaining);
-      });
+  group.command('disable <name>').run(async (context, name) => {
+    printResult(context, await context.ops.disableUser({ name }), (remaining) => {
+      context.terminal.out(`user ${name} disabled; its sessions and personal tokens have ended\n`);
+      printRemaining(context, name, remaining);
     });
+  });
   group
     .command('delete <name>')
     .run(async (context, name) => printText(context, await context.ops.deleteUser({ name }), () => `user ${name} deleted\n`));

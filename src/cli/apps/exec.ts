@@ -6,8 +6,7 @@ import type { Environment } from '#cli/core/options.ts';
 import { attach, type Streams, terminalOf } from './debug.ts';
 
 export function addExecCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
-  const command = program
-    .command('exec <service> <command...>');
+  const command = program.command('exec <service> <command...>');
   commandOptions(command, env)
     .option('-d, --detach', 'start the command, and do not wait for it', false)
     .option('--index <number>', 'use this replica, from 1; default: the first', positiveNumber)
@@ -28,7 +27,11 @@ export function commandOptions<Arguments extends unknown[]>(command: Command<Arg
     return [...(before ?? []), ...(text.includes('=') ? [text] : own)];
   };
   return command
-    .option('-e, --env <variable>', 'set an environment variable: NAME=VALUE, or NAME for its value here; may be given more than once', addVariable)
+    .option(
+      '-e, --env <variable>',
+      'set an environment variable: NAME=VALUE, or NAME for its value here; may be given more than once',
+      addVariable,
+    )
     .option('-u, --user <user>', 'run as this user or uid[:gid]')
     .option('-w, --workdir <directory>', 'run in this directory')
     .option('-T, --no-tty', 'allocate no terminal (TTY)')

@@ -20,8 +20,7 @@ import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 
 export function addRolloutCommands(program: Command): void {
   const rollout = program.command('rollout');
-  const command = (name: string) =>
-    rollout.command(name).addArgument(idArgument('service', '<service>'));
+  const command = (name: string) => rollout.command(name).addArgument(idArgument('service', '<service>'));
   command('status')
     .addOption(waitFlag())
     .runOnService((context, service, { wait }) => status(context, service, wait));

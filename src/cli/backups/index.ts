@@ -17,22 +17,12 @@ import { addTargetCommands } from './target.ts';
 export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('backup');
   addTargetCommands(group, stdin);
-  group
-    .command('run <service>')
-    .run((context, slots) => run(context, { slots }));
-  group
-    .command('verify <service> [id]')
-    .run((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' }));
+  group.command('run <service>').run((context, slots) => run(context, { slots }));
+  group.command('verify <service> [id]').run((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' }));
   addRestoreCommand(group);
-  group
-    .command('include <name>')
-    .run((context, name) => include(context, name, true));
-  group
-    .command('exclude <name>')
-    .run((context, name) => include(context, name, false));
-  group
-    .command('list [service]')
-    .run((context, slots) => list(context, slots));
+  group.command('include <name>').run((context, name) => include(context, name, true));
+  group.command('exclude <name>').run((context, name) => include(context, name, false));
+  group.command('list [service]').run((context, slots) => list(context, slots));
   group
     .command('access <service>')
     .option('--target <name>', 'in this target; by default that of the newest backup')

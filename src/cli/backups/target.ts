@@ -43,9 +43,7 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
         : `saved, but not tested. To test it: photoncloud-ctl backup target test ${added.name}`;
       printText(context, added, () => `backup-target/${added.name} ${saved}\n${coverage}${note}\n`);
     });
-  group
-    .command('list')
-    .run((context) => list(context));
+  group.command('list').run((context) => list(context));
   group
     .command('test')
     .addArgument(idArgument('backup-target', '<name>'))

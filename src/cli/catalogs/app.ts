@@ -19,14 +19,12 @@ import type { Terminal } from '#platform/terminal.ts';
 
 export function addAppCommands(program: Command): void {
   const group = program.command('app');
-  group
-    .command('search [word...]')
-    .run(async (context, words) => {
-      const apps = await follow(context.ops.searchApps({ words }), (event) => printStackEvent(context.terminal, event));
-      const short = (text: string): string => (text.length > 80 && context.output !== 'wide' ? `${text.slice(0, 79)}…` : text);
-      const header = ['NAME', 'CATALOG', 'VERSION', 'DESCRIPTION'];
-      printTable(context, apps, header, ({ catalog, description, name, version }) => [name, catalog, version, short(description)]);
-    });
+  group.command('search [word...]').run(async (context, words) => {
+    const apps = await follow(context.ops.searchApps({ words }), (event) => printStackEvent(context.terminal, event));
+    const short = (text: string): string => (text.length > 80 && context.output !== 'wide' ? `${text.slice(0, 79)}…` : text);
+    const header = ['NAME', 'CATALOG', 'VERSION', 'DESCRIPTION'];
+    printTable(context, apps, header, ({ catalog, description, name, version }) => [name, catalog, version, short(description)]);
+  });
   group
     .command('show <name>')
     .option('--files', 'print its compose file and template.toml instead', false)

@@ -19,12 +19,10 @@ export function addCatalogCommands(program: Command): void {
       progressContext(context).terminal.out('waiting for a builder to fetch the repository\n');
       printText(context, await context.ops.addCatalog({ url, name, ref }), (added) => describe(added, 'added'));
     });
-  group
-    .command('list')
-    .run(async (context) => {
-      const rowOf = (one: Catalog): string[] => [one.name, `${one.templates}`, one.commit.slice(0, 12), one.url, describeTerms(one)];
-      printTable(context, await context.ops.listCatalogs(), ['NAME', 'APPS', 'COMMIT', 'URL', 'LICENCE'], rowOf);
-    });
+  group.command('list').run(async (context) => {
+    const rowOf = (one: Catalog): string[] => [one.name, `${one.templates}`, one.commit.slice(0, 12), one.url, describeTerms(one)];
+    printTable(context, await context.ops.listCatalogs(), ['NAME', 'APPS', 'COMMIT', 'URL', 'LICENCE'], rowOf);
+  });
   group
     .command('update')
     .addArgument(idArgument('catalog', '[name]'))

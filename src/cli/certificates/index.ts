@@ -21,9 +21,7 @@ export function addCertCommands(program: Command, env: Environment): void {
     .command('list [holder]')
     .option('--expiring <duration>', 'only certificates that expire within this time, such as 30d', withinMs)
     .run((context, name, { expiring }) => list(context, { name, expiringMs: expiring }));
-  cert
-    .command('show <certificate>')
-    .run((context, name) => show(context, name));
+  cert.command('show <certificate>').run((context, name) => show(context, name));
   cert
     .command('revoke [holder]')
     .option('--node <node>', 'only certificates on this node; without a holder, those of the node and all its services')
@@ -35,16 +33,12 @@ export function addCertCommands(program: Command, env: Environment): void {
     .command('renew <holder>')
     .option('--node <node>', 'only on this node')
     .run((context, holder, { node }) => renew(context, { holder, node }));
-  cert
-    .command('root')
-    .run((context) => root(context));
+  cert.command('root').run((context) => root(context));
   cert
     .command('verify <file>')
     .option('--roots <file>', 'roots to trust instead of those of the cluster')
     .run((context, file, { roots }) => verify(context, file, roots));
-  caOptions(cert.command('init')).runDirect(async (context, options) =>
-    initCa(context, await readCaOptions(options, env)),
-  );
+  caOptions(cert.command('init')).runDirect(async (context, options) => initCa(context, await readCaOptions(options, env)));
   caOptions(cert.command('rotate-ca'))
     .addOption(new Option('--status', 'only show the progress, and what the rotation waits for').conflicts('finish'))
     .option('--finish', 'start the next step without waiting for lost nodes')

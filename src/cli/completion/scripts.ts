@@ -1,5 +1,6 @@
 // Completion scripts. They send the words before the cursor to the hidden command __complete, which prints one `WORD<tab>HELP` for each
 // line, or `:files` or `:directories`. No script evaluates these words.
+import { shortName } from '#model/install/installation.ts';
 
 const bash = `# bash completion of photoncloud-ctl
 _photoncloud_ctl() {
@@ -26,10 +27,10 @@ _photoncloud_ctl() {
   done < <("$program" __complete -- "\${words[@]}" </dev/null)
   if [[ \${#COMPREPLY[@]} == 1 && \${COMPREPLY[0]} == */ ]]; then compopt -o nospace; fi
 } 2>/dev/null
-complete -F _photoncloud_ctl photoncloud-ctl
+complete -F _photoncloud_ctl photoncloud-ctl ${shortName}
 `;
 
-const zsh = `#compdef photoncloud-ctl
+const zsh = `#compdef photoncloud-ctl ${shortName}
 _photoncloud-ctl() {
   local line entry program=photoncloud-ctl
   local -a lines whole partial
@@ -47,7 +48,7 @@ _photoncloud-ctl() {
   done
   _describe command whole -- partial -S ''
 }
-if [[ $funcstack[1] == _photoncloud-ctl ]]; then _photoncloud-ctl "$@"; else compdef _photoncloud-ctl 'photoncloud-ctl'; fi
+if [[ $funcstack[1] == _photoncloud-ctl ]]; then _photoncloud-ctl "$@"; else compdef _photoncloud-ctl 'photoncloud-ctl' ${shortName}; fi
 `;
 
 const fish = `# fish completion of photoncloud-ctl
@@ -67,6 +68,7 @@ function __photoncloud_ctl
     end
 end
 complete -f -c photoncloud-ctl -a '(__photoncloud_ctl)'
+complete -f -c ${shortName} -a '(__photoncloud_ctl)'
 `;
 
 export const scripts: Readonly<Record<string, string>> = { bash, zsh, fish };

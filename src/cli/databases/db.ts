@@ -41,23 +41,22 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         progressContext(context).terminal.out(describeSinglePoints(await context.ops.listSinglePoints()));
       return code;
     });
-  db.command('list')
-    .run(async (context) => {
-      printResult(context, await context.ops.listDatabases(), (servers) => {
-        context.terminal.out(tableOf(servers, context.terminal.colour));
-        if (servers.some(({ members }) => members?.length)) context.terminal.out(`\n${membersTableOf(servers, context.terminal.colour)}`);
-        for (const { allowed_stacks: stacks, server } of servers)
-          if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
-        for (const { archive_problems: problems, server, windows } of servers) {
-          if (windows.length > 0)
-            context.terminal.out(`${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`);
-          for (const problem of problems) context.terminal.out(`${visible(problem)}\n`);
-        }
-        for (const { change, problem: text = change, server } of servers)
-          if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
-        for (const one of servers) context.terminal.out(keptTextOf(one));
-      });
+  db.command('list').run(async (context) => {
+    printResult(context, await context.ops.listDatabases(), (servers) => {
+      context.terminal.out(tableOf(servers, context.terminal.colour));
+      if (servers.some(({ members }) => members?.length)) context.terminal.out(`\n${membersTableOf(servers, context.terminal.colour)}`);
+      for (const { allowed_stacks: stacks, server } of servers)
+        if (stacks.length > 0) context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
+      for (const { archive_problems: problems, server, windows } of servers) {
+        if (windows.length > 0)
+          context.terminal.out(`${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`);
+        for (const problem of problems) context.terminal.out(`${visible(problem)}\n`);
+      }
+      for (const { change, problem: text = change, server } of servers)
+        if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
+      for (const one of servers) context.terminal.out(keptTextOf(one));
     });
+  });
   db.command('shell <server> [arguments...]')
     .option('-d, --database <database>', 'open this database, such as one that db list names')
     .runOnService(async (context, name, words, { database }) => {
@@ -124,12 +123,11 @@ function addChanges(db: Command): void {
     ['allow', true],
     ['disallow', false],
   ] as const)
-    db.command(`${verb} <server> <stack>`)
-      .runOnService(async (context, server, stack) => {
-        const result = await context.ops.allowDatabases({ server, stack, allow });
-        const may = allow ? 'may create databases' : 'may create no further databases';
-        printText(context, result, () => `the stack ${stack} ${may} on ${server}\n`);
-      });
+    db.command(`${verb} <server> <stack>`).runOnService(async (context, server, stack) => {
+      const result = await context.ops.allowDatabases({ server, stack, allow });
+      const may = allow ? 'may create databases' : 'may create no further databases';
+      printText(context, result, () => `the stack ${stack} ${may} on ${server}\n`);
+    });
   db.command('rotate <server>')
     .option('-d, --database <database>', 'only this database, as db list names it')
     .addOption(allowFlag())
@@ -143,28 +141,26 @@ function addChanges(db: Command): void {
       printText(context, rotated, () => rotated.map((name) => `${name} has a new password\n`).join(''));
       return exitCodes.done;
     });
-  db.command('upgrade <server> <image>')
-    .runOnService(async (context, server, image) => {
-      const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image });
-      if (id !== undefined) progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
-      const { change, code = exitCodes.done } = id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
-      if (code !== exitCodes.done) return code;
-      const volume = change?.upgrade?.previous_volume;
-      const { members } = (await context.ops.listDatabases()).find((one) => one.server === server) ?? {};
-      const kept = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
-      printText(
-        context,
-        { server, image: started.image, previous_volume: volume },
-        () => `${server} runs ${started.image}${visible(kept)}\n`,
-      );
-      return exitCodes.done;
-    });
-  db.command('cancel <server>')
-    .runOnService(async (context, server) => {
-      printText(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
-        changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n',
-      );
-    });
+  db.command('upgrade <server> <image>').runOnService(async (context, server, image) => {
+    const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image });
+    if (id !== undefined) progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
+    const { change, code = exitCodes.done } = id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
+    if (code !== exitCodes.done) return code;
+    const volume = change?.upgrade?.previous_volume;
+    const { members } = (await context.ops.listDatabases()).find((one) => one.server === server) ?? {};
+    const kept = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
+    printText(
+      context,
+      { server, image: started.image, previous_volume: volume },
+      () => `${server} runs ${started.image}${visible(kept)}\n`,
+    );
+    return exitCodes.done;
+  });
+  db.command('cancel <server>').runOnService(async (context, server) => {
+    printText(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
+      changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n',
+    );
+  });
 }
 
 /** Shows a change until its end, and returns the exit code and its last record. */

@@ -24,18 +24,13 @@ export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Arr
       const added = await context.ops.addAlertChannel({ name, format, url, from, to, delayS: Math.ceil(delay / 1000) });
       return done(context, added, added.tested ? 'accepted a test, and is saved' : `saved. To try it: photoncloud-ctl alert test ${name}`);
     });
-  group
-    .command('list')
-    .run((context) => list(context));
-  const command = (name: string) =>
-    group.command(name).addArgument(idArgument('alert-channel', '<name>'));
+  group.command('list').run((context) => list(context));
+  const command = (name: string) => group.command(name).addArgument(idArgument('alert-channel', '<name>'));
   command('test').run(async (context, name) => {
     const tested = await follow(context.ops.testAlertChannel({ name }), ({ message }) => context.terminal.err(`${visible(message)}\n`));
     return done(context, tested, 'accepted the test');
   });
-  command('delete').run(async (context, name) =>
-    done(context, await context.ops.deleteAlertChannel({ name }), 'deleted'),
-  );
+  command('delete').run(async (context, name) => done(context, await context.ops.deleteAlertChannel({ name }), 'deleted'));
 }
 
 function done(context: Context, result: { name: string }, text: string): void {

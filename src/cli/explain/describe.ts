@@ -15,9 +15,7 @@ import { renderRecords, viewOf } from '#cli/output/view.ts';
 
 /** Adds `describe`. */
 export function addDescribeCommand(program: Command): void {
-  program
-    .command('describe <kind> [ids...]')
-    .run((context, kind, ids) => describe(context, splitKind(kind, ids)));
+  program.command('describe <kind> [ids...]').run((context, kind, ids) => describe(context, splitKind(kind, ids)));
 }
 
 async function describe(context: Context, selection: Selection): Promise<void> {

@@ -16,9 +16,7 @@ import { problemText } from './problems.ts';
 
 /** Adds `status`. */
 export function addStatusCommand(program: Command): void {
-  program
-    .command('status')
-    .run((context) => status(context));
+  program.command('status').run((context) => status(context));
 }
 
 async function status(context: Context): Promise<number> {

@@ -18,9 +18,7 @@ import { viewOf } from '#cli/output/view.ts';
 /** Adds the commands below `grant`. */
 export function addGrantCommands(program: Command): void {
   const grant = program.command('grant');
-  grant
-    .command('list')
-    .run((context) => list(context));
+  grant.command('list').run((context) => list(context));
   grant
     .command('add')
     .argument('<services...>')

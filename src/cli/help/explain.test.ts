@@ -20,7 +20,7 @@ async function run(...args: string[]): Promise<{ code: number; out: string; err:
 test('each compose file of a topic converts without a refused or ignored key, and each manifest is valid', async () => {
   const file = join(directory, 'compose.yaml');
   for (const [name, { compose, manifest }] of Object.entries(topics)) {
-    if (manifest !== undefined) assert.equal(parseManifests([{ name, text: manifest }], { clusterId: 'demo' }).length, 1);
+    if (manifest !== undefined) assert.equal(parseManifests([{ file: name, text: manifest }], { clusterId: 'demo' }).length, 1);
     if (compose === undefined) continue;
     writeFileSync(file, compose);
     const { code, err } = await run('compose', 'convert', '--stack', 'shop', '-f', file);
@@ -30,7 +30,8 @@ test('each compose file of a topic converts without a refused or ignored key, an
 });
 
 test('each field that a topic names exists, and no topic hides a kind or another topic', () => {
-  for (const { fields = [] } of Object.values(topics)) for (const field of fields) assert.ok(explain(field).startsWith(`${field} (`), field);
+  for (const { fields = [] } of Object.values(topics))
+    for (const field of fields) assert.ok(explain(field).startsWith(`${field} (`), field);
   for (const kind of allKinds) assert.ok(explain(kind).startsWith(`${kind} (object)`), kind);
   const names = Object.entries(topics).flatMap(([name, { aliases = [] }]) => [name, ...aliases]);
   assert.equal(new Set(names).size, names.length);
@@ -46,7 +47,10 @@ test('without a cluster, explain lists topics and kinds, and shows a topic by ea
 
 test('a field has its type, default and description from the schema, also inside a list', () => {
   assert.match(explain('services.replicas'), /^service\.replicas \(integer; default: 1\)\n {4}\w/);
-  assert.match(explain('service.run.volumes[]'), /^service\.run\.volumes \(list of object\)\n.*\nFields:\n.* {2}target \(string; required\)/s);
+  assert.match(
+    explain('service.run.volumes[]'),
+    /^service\.run\.volumes \(list of object\)\n.*\nFields:\n.* {2}target \(string; required\)/s,
+  );
 });
 
 test('an unknown name is refused with the nearest one', () => {

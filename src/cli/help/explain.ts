@@ -39,15 +39,23 @@ export function explain(subject: string): string {
   const kind = findKind(first);
   if (kind) return fieldText(kind, schemaOf(kind), fields);
   const ofService = pathsIn(schemaOf('service'), 'service').find((path) => path.endsWith(`.${name}`));
-  const near = ofService ?? nearest(first, [...Object.entries(topics).flatMap(([own, { aliases = [] }]) => [own, ...aliases]), ...allKinds]);
-  throw new PhotonError('invalid_argument', `${JSON.stringify(subject)} is no topic and no kind of record${near ? `; did you mean ${near}?` : ''}`, {
-    next: `To list them: ${programName} explain`,
-  });
+  const near =
+    ofService ?? nearest(first, [...Object.entries(topics).flatMap(([own, { aliases = [] }]) => [own, ...aliases]), ...allKinds]);
+  throw new PhotonError(
+    'invalid_argument',
+    `${JSON.stringify(subject)} is no topic and no kind of record${near ? `; did you mean ${near}?` : ''}`,
+    {
+      next: `To list them: ${programName} explain`,
+    },
+  );
 }
 
 function topicText({ compose, examples = {}, fields = [], guides = [], manifest, text }: Topic): string {
   const commands = Object.entries(examples).map(([purpose, line]) => `  # ${purpose}\n  ${exampleLine(line)}\n`);
-  const more = [...fields.map((field) => `All fields: ${programName} explain ${field}\n`), ...guides.map((guide) => `Guide on each node: ${guidePath(guide)}\n`)];
+  const more = [
+    ...fields.map((field) => `All fields: ${programName} explain ${field}\n`),
+    ...guides.map((guide) => `Guide on each node: ${guidePath(guide)}\n`),
+  ];
   return [
     wrap(text),
     ...(compose === undefined ? [] : [`In compose.yaml, for \`${programName} stack deploy shop\`:\n${indented(compose, 2)}\n`]),
@@ -90,7 +98,11 @@ function fieldText(path: string, schema: Schema, [next, ...rest]: readonly strin
 }
 
 function entry(name: string, schema: Schema, isRequired: boolean, indent: number): string {
-  const notes = [typeOf(schema), ...(isRequired ? ['required'] : []), ...(schema.default === undefined ? [] : [`default: ${JSON.stringify(schema.default)}`])];
+  const notes = [
+    typeOf(schema),
+    ...(isRequired ? ['required'] : []),
+    ...(schema.default === undefined ? [] : [`default: ${JSON.stringify(schema.default)}`]),
+  ];
   return wrap(`${name} (${notes.join('; ')})`, indent) + (schema.description === undefined ? '' : wrap(schema.description, indent + 4));
 }
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeProgram } from '#cli/program.ts';
-import { ctl, ctlWith, testContext } from '#cli/testing/context.ts';
+import { ctl, ctlWith } from '#cli/testing/context.ts';
+import { cluster } from '#cli/testing/people.ts';
 import { runHere } from '#cli/testing/run.ts';
-import { putCluster } from '#ops/testing/context.ts';
 import { version } from '#platform/version.ts';
 import { habits, translateHabits } from './habits.ts';
 import { commandTexts } from './index.ts';
@@ -33,8 +33,17 @@ test('harmless habits become our commands, and keep their arguments and options'
 });
 
 test('no habit changes a command of ours, an example, a path, or the command of exec', () => {
-  const examples = Object.values(commandTexts).flatMap(({ examples = {} }) => Object.values(examples).map((line) => line.replace(/^.* \| /, '')));
-  const others = ['cp deploy/app.conf web:/etc', 'exec web ps -a', 'exec web ls', 'logs help', 'get service ls', 'secret create rm --stack ls'];
+  const examples = Object.values(commandTexts).flatMap(({ examples = {} }) =>
+    Object.values(examples).map((line) => line.replace(/^.* \| /, '')),
+  );
+  const others = [
+    'cp deploy/app.conf web:/etc',
+    'exec web ps -a',
+    'exec web ls',
+    'logs help',
+    'get service ls',
+    'secret create rm --stack ls',
+  ];
   for (const line of [...Object.keys(commandTexts), ...examples, ...others]) assert.equal(translate(line), line);
 });
 
@@ -73,8 +82,7 @@ test('a habit that would stop or delete something, or an option from elsewhere, 
 });
 
 test('habits print what our commands print', async () => {
-  const context = testContext();
-  await putCluster(context);
+  const context = await cluster();
   await ctlWith(context, { input: 'kind: Service\nname: web\nrun: { image: example/web:1 }' }, 'apply', '-f', '-');
   const outputOf = async (line: string): Promise<string> => {
     context.printed.out = '';

@@ -49,7 +49,9 @@ export const habits: Readonly<Record<string, Habit>> = {
   'compose up|build': deploy,
   'compose down|rm': use('stack delete STACK'),
   'compose ps': use('stack status STACK'),
-  ...Object.fromEntries(['logs', 'pull', 'restart', 'start', 'stop'].map((verb) => [`compose ${verb}`, use(`stack ${verb} STACK [SERVICE]`)])),
+  ...Object.fromEntries(
+    ['logs', 'pull', 'restart', 'start', 'stop'].map((verb) => [`compose ${verb}`, use(`stack ${verb} STACK [SERVICE]`)]),
+  ),
   ...Object.fromEntries(['cp', 'exec', 'run'].map((verb) => [`compose|container ${verb}`, { runs: verb }])),
   container: use('get instances', 'logs SERVICE', 'exec SERVICE COMMAND', 'stack --help'),
   'volume create': use('explain volumes'),
@@ -95,7 +97,9 @@ export const habits: Readonly<Record<string, Habit>> = {
   [`delete ${pods}`]: use('rollout restart SERVICE'),
   [`delete ${deployments}`]: remove,
   [`scale ${deployments} *`]: use('scale SERVICE=NUMBER'),
-  ...Object.fromEntries(['history', 'restart', 'status', 'undo'].map((verb) => [`rollout ${verb} ${deployments} *`, use(`rollout ${verb} SERVICE`)])),
+  ...Object.fromEntries(
+    ['history', 'restart', 'status', 'undo'].map((verb) => [`rollout ${verb} ${deployments} *`, use(`rollout ${verb} SERVICE`)]),
+  ),
   [`top ${pods}`]: { runs: 'top instances' },
   'top node': { runs: 'top nodes' },
   cordon: { runs: 'node cordon' },
@@ -144,7 +148,8 @@ function habitOf(program: Command, words: readonly string[]): [length: number, H
   const [own, word = ''] = [words.slice(0, depth).join(' '), words[depth]];
   if (word === 'ls' && subcommand(command, 'list')) return [depth + 1, { runs: `${own} list` }];
   const removal = depth > 0 && removals.includes(word) ? command.commands.find((one) => removals.includes(one.name())) : undefined;
-  if (removal) return [depth + 1, use([own, removal.name(), ...removal.registeredArguments.map((one) => one.name().toUpperCase())].join(' '))];
+  if (removal)
+    return [depth + 1, use([own, removal.name(), ...removal.registeredArguments.map((one) => one.name().toUpperCase())].join(' '))];
   const subject = subjectOf(own, word);
   return subject === undefined ? undefined : [depth + 1, { runs: `${own} ${subject}` }];
 }
@@ -206,13 +211,21 @@ export function optionHint(command: Command, words: string, error: string): stri
   if (flag === undefined || command.commands.length > 0) return '';
   if (['-y', '--yes'].includes(flag)) {
     const grants = command.options.some(({ long }) => long === '--allow-host-access');
-    return grants ? 'This command asks only before it grants host access: see --allow-host-access.\n' : 'Omit it: this command needs no --yes.\n';
+    return grants
+      ? 'This command asks only before it grants host access: see --allow-host-access.\n'
+      : 'Omit it: this command needs no --yes.\n';
   }
   if (['-f', '--force'].includes(flag) && command.options.some(({ long }) => long === '--yes')) return 'To confirm, use --yes.\n';
   const [, hint] =
     Object.entries(optionHints).find(([key]) => {
       const at = key.lastIndexOf(' ');
-      return ['*', words].includes(key.slice(0, at)) && key.slice(at + 1).split('|').includes(flag);
+      return (
+        ['*', words].includes(key.slice(0, at)) &&
+        key
+          .slice(at + 1)
+          .split('|')
+          .includes(flag)
+      );
     }) ?? [];
   return hint === undefined ? '' : `${hint}\n`;
 }

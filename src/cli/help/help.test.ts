@@ -13,7 +13,11 @@ import { topics } from './topics.ts';
 
 const program = describeProgram();
 /** Without hidden commands, which only our own programs call. */
-const below = (parent: Command): Command[] => parent.createHelp().visibleCommands(parent).flatMap((one) => [one, ...below(one)]);
+const below = (parent: Command): Command[] =>
+  parent
+    .createHelp()
+    .visibleCommands(parent)
+    .flatMap((one) => [one, ...below(one)]);
 const commands = below(program);
 const leaves = commands.filter((one) => one.commands.length === 0);
 
@@ -61,7 +65,8 @@ test('each command has an example, which the parser accepts as that command', as
     for (const line of lines) assert.ok(`${await parse(line)} `.startsWith(`${words} `), `${line} is no example of ${words}`);
   }
   for (const line of Object.values(topics).flatMap(({ examples = {} }) => Object.values(examples))) await parse(line);
-  for (const wrong of ['stack delete shop --force', 'scale web 3', 'logs', 'node drain node-1 --wait=soon']) await assert.rejects(parse(wrong));
+  for (const wrong of ['stack delete shop --force', 'scale web 3', 'logs', 'node drain node-1 --wait=soon'])
+    await assert.rejects(parse(wrong));
 });
 
 test('each guide that help names exists', () => {
@@ -106,7 +111,10 @@ test('the main help starts with first steps and the daily commands, and leaves o
 
 test('the help of a command has its examples and its guide, also after the word help', async () => {
   const { out } = await run('env', 'set', '--help');
-  assert.match(out, /\nExamples:\n.*\n {2}echo debug \| photoncloud-ctl env set shop-web LOG_LEVEL --wait\n\nGuide on each node: \/.*\.md\n/s);
+  assert.match(
+    out,
+    /\nExamples:\n.*\n {2}echo debug \| photoncloud-ctl env set shop-web LOG_LEVEL --wait\n\nGuide on each node: \/.*\.md\n/s,
+  );
   assert.doesNotMatch(out, /default: false|preset/);
   for (const line of ['help env set', 'env help set']) assert.equal((await run(...line.split(' '))).out, out);
 });

@@ -36,11 +36,16 @@ Start here:
   ${programName} status                    see whether all is well
   ${programName} why shop-web              find out why a service fails`;
 
-const end = `Each command has examples: ${programName} COMMAND --help
-Settings without a command, such as health checks, resource limits, bind mounts, cron jobs, backup schedules and single sign-on: ${programName} explain
-Options and environment variables for the connection, as in a CI pipeline: ${programName} explain connection
+const end = `More help:
+  ${programName} COMMAND --help      options and examples of a command
+  ${programName} explain             health checks, resource limits, bind
+                                      mounts, cron jobs, backup schedules, SSO
+  ${programName} explain connection  connection options, and CI pipelines
+
 Habits from Docker and kubectl, such as ps, restart and service ls, work or name the right command.
+
 Exit codes: 0 success, 1 failure (diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict
+
 Documentation on each node: ${docsDirectory}/index.md`;
 
 /** Returns the words that name a command, such as `stack deploy`; empty for the program itself. */

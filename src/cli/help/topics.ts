@@ -98,14 +98,12 @@ volumes:
   'cron-job': {
     summary: 'run a command on a schedule',
     aliases: ['cron', 'cronjob', 'cron-jobs', 'schedule'],
-    text: 'A cron job is a service of the kind `job` with a `schedule`. Each run starts a new container.',
-    compose: `services:
-  report:
-    image: example/web:1
-    command: [./manage.py, report]
-    x-photoncloud:
-      kind: job
-      schedule: { cron: "30 2 * * *", time_zone: Europe/Berlin }`,
+    text: 'A compose file cannot define a cron job, so write a manifest. Each run starts a new container. With `stack`, the job calls the services of that stack by their names, and can use its secrets; but `stack deploy --prune` and a deployment from git delete it.',
+    manifest: `kind: Job
+name: shop-report
+stack: shop # optional
+run: { image: example/web:1, args: [./manage.py, report] }
+schedule: { cron: "30 2 * * *", time_zone: Europe/Berlin }`,
     examples: { 'See when it runs next': 'job list', 'Run it now': 'job run shop-report', 'Read its output': 'job logs shop-report' },
     fields: ['service.schedule', 'service.job'],
     guides: ['cron-jobs'],

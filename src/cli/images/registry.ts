@@ -23,13 +23,11 @@ export function addRegistryCommands(program: Command, stdin: () => Promise<Uint8
         terminal.out(`login for ${loginTitle(saved)} ${accepted}${saved.changed ? 'saved' : 'unchanged'}\n`),
       );
     });
-  group
-    .command('list')
-    .run(async (context) => {
-      const logins = await context.ops.listLogins();
-      const header = ['REGISTRY', 'STACK', 'UPDATED', 'BY'];
-      printTable(context, logins, header, (one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by]);
-    });
+  group.command('list').run(async (context) => {
+    const logins = await context.ops.listLogins();
+    const header = ['REGISTRY', 'STACK', 'UPDATED', 'BY'];
+    printTable(context, logins, header, (one) => [one.registry, one.stack ?? '(all)', one.updated_at, one.updated_by]);
+  });
   group
     .command('test <host>')
     .option('--stack <stack>', 'the login of this stack')

@@ -7,15 +7,11 @@ import type { TableRow } from '#cli/output/table.ts';
 
 export function addTlsCommands(program: Command): void {
   const tls = program.command('tls');
-  tls
-    .command('list')
-    .run(async (context) => {
-      const header = ['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'PROBLEM'];
-      printTable(context, await context.ops.listHostCertificates(), header, (row) => cellsOf(row, context.clock.now()));
-    });
-  tls
-    .command('root')
-    .run(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem));
+  tls.command('list').run(async (context) => {
+    const header = ['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'PROBLEM'];
+    printTable(context, await context.ops.listHostCertificates(), header, (row) => cellsOf(row, context.clock.now()));
+  });
+  tls.command('root').run(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem));
 }
 
 function cellsOf({ expires_at: expiresAt, host, node_id: node, problems, state, tls }: HostCertificate, nowMs: number): TableRow {

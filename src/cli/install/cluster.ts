@@ -13,8 +13,7 @@ import type { DirectContext } from '#cli/core/context.ts';
 const sshUser = ['--ssh-user <user>', 'user for SSH on nodes that `node add` did not add from here'] as const;
 
 export function addClusterCommands(program: Command, env: Environment, stdin: () => Promise<Uint8Array>): void {
-  const cluster = program
-    .command('cluster');
+  const cluster = program.command('cluster');
   const withCa = (name: string) =>
     cluster
       .command(name)
@@ -59,13 +58,11 @@ function addRestoreCommands(cluster: Command, env: Environment): void {
       const { reconnect } = await import('#install/recovery/reconnect-cluster.ts');
       return printReconnected(context, await reconnect(context, hosts, { ...options, env }));
     });
-  cluster
-    .command('confirm-restore')
-    .run(async (context) => {
-      const result = await context.ops.confirmRestore();
-      const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';
-      printText(context, result, () => `${text}\n`);
-    });
+  cluster.command('confirm-restore').run(async (context) => {
+    const result = await context.ops.confirmRestore();
+    const text = result.changed ? 'the cluster continues with the restored state' : 'the restore is confirmed already';
+    printText(context, result, () => `${text}\n`);
+  });
 }
 
 function ipAddress(text: string): string {

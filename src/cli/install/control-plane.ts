@@ -14,8 +14,7 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
   const parent = program.command('control-plane');
   const load = () => import('#install/control-plane/change.ts');
   const { env } = host;
-  const overSsh = (name: string) =>
-    parent.command(name).option('--ssh-user <user>', 'user for machines that `node add` has not added');
+  const overSsh = (name: string) => parent.command(name).option('--ssh-user <user>', 'user for machines that `node add` has not added');
   overSsh('add')
     .argument('<machine...>', 'address, node id or SSH destination')
     .option('--etcd <file>', 'program to copy to the new machines (default: their installed etcd)')
@@ -29,12 +28,8 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
     .runDirect(async (context, machine, options) =>
       showChange(context, (await load()).removeMachine({ ...context, env }, machine, options)),
     );
-  overSsh('sync').runDirect(async (context, options) =>
-    showChange(context, (await load()).addMembers({ ...context, env }, [], options)),
-  );
-  parent
-    .command('list')
-    .runDirect(async (context) => printMembers(context, await (await load()).readControlPlane(context)));
+  overSsh('sync').runDirect(async (context, options) => showChange(context, (await load()).addMembers({ ...context, env }, [], options)));
+  parent.command('list').runDirect(async (context) => printMembers(context, await (await load()).readControlPlane(context)));
   parent
     .command('step', { hidden: true })
     .description('run one step on this machine as root, for the other commands')

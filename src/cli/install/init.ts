@@ -47,9 +47,7 @@ export interface InitOptions extends CaOptions {
 
 /** Adds `init`. */
 export function addInitCommand(program: Command, env: Environment): void {
-  caOptions(
-    program.command('init'),
-  )
+  caOptions(program.command('init'))
     .requiredOption(
       '--environment <name>',
       'dev, stg, prod or test; determines the defaults of the service mesh; dev also grants processes without asking',

@@ -17,10 +17,7 @@ import { exitCodeOfRun } from './job.ts';
 import { LogPrinter } from '#cli/logs/print.ts';
 
 export function addRunCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
-  const command = program
-    .command('run')
-    .addArgument(idArgument('service', '<service>'))
-    .argument('[command...]');
+  const command = program.command('run').addArgument(idArgument('service', '<service>')).argument('[command...]');
   commandOptions(command, env)
     .option('--entrypoint <command>', 'replace the entrypoint', parseEntrypoint)
     .option('--no-deps', 'do not wait for the services that SERVICE depends on')

@@ -18,16 +18,14 @@ export function addLogForwardingCommands(program: Command, stdin: () => Promise<
       printWarnings(context, enabled);
       printText(context, enabled, ({ host }) => `${host} accepted a test line, and is now the receiver of logs\n`);
     });
-  group
-    .command('status')
-    .run(async (context) => {
-      const status = await context.ops.logForwardingStatus();
-      printText(context, status, ({ problems, receiver }) => {
-        const head = receiver ? `logs go to ${receiver.host} since ${receiver.since}` : 'logs are not forwarded';
-        return [head, ...problems.map(({ message, node_id: id }) => `${id}: ${message}`)].map((line) => `${visible(line)}\n`).join('');
-      });
-      return status.problems.length > 0 ? exitCodes.failed : exitCodes.done;
+  group.command('status').run(async (context) => {
+    const status = await context.ops.logForwardingStatus();
+    printText(context, status, ({ problems, receiver }) => {
+      const head = receiver ? `logs go to ${receiver.host} since ${receiver.since}` : 'logs are not forwarded';
+      return [head, ...problems.map(({ message, node_id: id }) => `${id}: ${message}`)].map((line) => `${visible(line)}\n`).join('');
     });
+    return status.problems.length > 0 ? exitCodes.failed : exitCodes.done;
+  });
   group
     .command('disable')
     .run(async (context) =>

@@ -8,8 +8,7 @@ import type { Context } from '#cli/core/context.ts';
 import { LogPrinter } from './print.ts';
 
 export function addLogsCommand(program: Command): void {
-  const command = program
-    .command('logs <subject...>');
+  const command = program.command('logs <subject...>');
   logOptions(command).run(async (context, names, options) =>
     logs(context, await Promise.all(names.map((name) => context.ops.completeName({ name }))), options),
   );

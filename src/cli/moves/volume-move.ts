@@ -64,12 +64,10 @@ export function addMoveCommands(volume: Command): void {
       return detach ? exitCodes.done : showWait(context, context.ops.waitMove({ move: started.id }), 0);
     });
   addCopyCommands(volume);
-  volume
-    .command('moves')
-    .run(async (context) => {
-      const header = ['DATA OF', 'FROM', 'TO', 'PHASE', 'COPIED', 'STOP', 'AGE', 'PROBLEM'];
-      printTable(context, await context.ops.listMoves(), header, (move) => cellsOf(move, context.clock.now()));
-    });
+  volume.command('moves').run(async (context) => {
+    const header = ['DATA OF', 'FROM', 'TO', 'PHASE', 'COPIED', 'STOP', 'AGE', 'PROBLEM'];
+    printTable(context, await context.ops.listMoves(), header, (move) => cellsOf(move, context.clock.now()));
+  });
 }
 
 function addCopyCommands(volume: Command): void {

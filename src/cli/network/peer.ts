@@ -8,17 +8,11 @@ import { printResult, printText } from '#cli/output/result.ts';
 
 export function addPeerCommands(program: Command): void {
   const group = program.command('peer');
-  group
-    .command('add <name>')
-    .run((context, name) => add(context, name));
-  group
-    .command('list')
-    .run((context) => get(context, { kind: 'peer' }));
-  group
-    .command('delete <name>')
-    .run(async (context, name) => {
-      printText(context, await context.ops.deleteDevice({ name }), () => `device ${name} deleted\n`);
-    });
+  group.command('add <name>').run((context, name) => add(context, name));
+  group.command('list').run((context) => get(context, { kind: 'peer' }));
+  group.command('delete <name>').run(async (context, name) => {
+    printText(context, await context.ops.deleteDevice({ name }), () => `device ${name} deleted\n`);
+  });
 }
 
 async function add(context: Context, name: string): Promise<void> {

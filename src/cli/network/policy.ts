@@ -24,9 +24,7 @@ export function addPolicyCommands(program: Command, env: Environment): void {
         live ? explainLive(context, source, target, { agentConfig, env }) : explain(context, source, target),
       async (...[, , { live, agentConfig }]) => (live ? storeOfAgent({ agentConfig, env }) : undefined),
     );
-  policy
-    .command('suggest')
-    .run((context) => suggest(context));
+  policy.command('suggest').run((context) => suggest(context));
 }
 
 async function explain(context: Context, source: string, target: string): Promise<void> {

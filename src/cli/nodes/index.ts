@@ -26,8 +26,7 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
       pending === undefined ? get(context, { kind: 'node' }) : listPending(context, pending === true ? undefined : pending),
     );
   addJoinCommands(parent, env, join);
-  const command = (name: string) =>
-    parent.command(name).addArgument(idArgument('node', '<node>'));
+  const command = (name: string) => parent.command(name).addArgument(idArgument('node', '<node>'));
   command('label')
     .argument('<labels...>')
     .run((context, node, words) => label(context, node, words));

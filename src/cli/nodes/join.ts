@@ -51,31 +51,21 @@ export function addJoinCommands(node: Command, env: Environment, join: () => Pro
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '1h'))
     .option('--uses <number>', 'how many machines can join with the token', positiveNumber, 1)
     .run((context, { ttl, ...options }) => create(context, { ...options, ttlMs: ttl }));
-  token
-    .command('list')
-    .run((context) => get(context, { kind: 'join-token' }));
-  token
-    .command('revoke <token>')
-    .run(async (context, id) => {
-      const texts = { done: 'revoked: no more machines can join with it', already: 'is revoked already' };
-      printChange(context, await context.ops.revokeToken({ token: id }), texts);
-    });
-  node
-    .command('join [arguments...]')
-    .helpOption(false)
-    .allowUnknownOption()
-    .action(join);
+  token.command('list').run((context) => get(context, { kind: 'join-token' }));
+  token.command('revoke <token>').run(async (context, id) => {
+    const texts = { done: 'revoked: no more machines can join with it', already: 'is revoked already' };
+    printChange(context, await context.ops.revokeToken({ token: id }), texts);
+  });
+  node.command('join [arguments...]').helpOption(false).allowUnknownOption().action(join);
   newNodeOptions(node.command('approve <machine>'))
     .option('--key <sha256>', 'only if it has this key, which the machine has printed')
     .run(async (context, machine, options) => {
       const result = await context.ops.approveMachine({ machine, ...options });
       printChange(context, result, { done: `approved: it joins as node/${result.node_id}`, already: '' });
     });
-  node
-    .command('reject <machine>')
-    .run(async (context, machine) => {
-      printChange(context, await context.ops.rejectMachine({ machine }), { done: 'rejected', already: 'is rejected already' });
-    });
+  node.command('reject <machine>').run(async (context, machine) => {
+    printChange(context, await context.ops.rejectMachine({ machine }), { done: 'rejected', already: 'is rejected already' });
+  });
 }
 
 function printAdded(context: Context, results: readonly AddedNode[]): number {

@@ -12,7 +12,9 @@ import { type Terminal, visible } from '#platform/terminal.ts';
 
 /** Returns the option `--allow-host-access`. */
 export function allowFlag() {
-  return new Option('--allow-host-access', 'grant the host access that services ask for, such as bind mounts, without asking').default(false);
+  return new Option('--allow-host-access', 'grant the host access that services ask for, such as bind mounts, without asking').default(
+    false,
+  );
 }
 
 /** Returns the option `--later-revisions`. */

@@ -8,9 +8,7 @@ import { printRecords } from '#cli/output/view.ts';
 
 /** Adds `get`. */
 export function addGetCommand(program: Command): void {
-  program
-    .command('get <kind> [ids...]')
-    .run((context, kind, ids) => get(context, splitKind(kind, ids)));
+  program.command('get <kind> [ids...]').run((context, kind, ids) => get(context, splitKind(kind, ids)));
 }
 
 /** Prints the selected records. JSON and YAML have only their documents, so that `apply` accepts them. */

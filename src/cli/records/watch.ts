@@ -14,9 +14,7 @@ import { printStoreEvent } from '#cli/output/wait.ts';
 
 /** Adds `watch`. */
 export function addWatchCommand(program: Command): void {
-  program
-    .command('watch <kind> [ids...]')
-    .run((context, kind, ids) => watch(context, splitKind(kind, ids)));
+  program.command('watch <kind> [ids...]').run((context, kind, ids) => watch(context, splitKind(kind, ids)));
 }
 
 async function watch(context: Context, selection: Selection): Promise<void> {

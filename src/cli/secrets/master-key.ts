@@ -5,7 +5,7 @@ import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { InputOf } from '#ops/types.ts';
-import { shareCount, sharesNeeded } from '#plan/secrets/master-key-shares.ts';
+import { sharesNeeded } from '#plan/secrets/master-key-shares.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
@@ -39,9 +39,7 @@ export function addSealCommands(cluster: Command, stdin: () => Promise<Uint8Arra
     .option(...keyIsLost)
     .option(...keyIsStolen)
     .run((context, options) => seal(context, options.keyIsLost, options.keyIsStolen));
-  cluster
-    .command('unseal')
-    .run((context) => unseal(context, stdin));
+  cluster.command('unseal').run((context) => unseal(context, stdin));
 }
 
 async function rotate(context: Context, input: InputOf<'rotateKey'>): Promise<{ key_id: string }> {

@@ -39,8 +39,7 @@ const effects: Readonly<Record<Effect, string>> = {
   later: 'only new instances get the new value',
 };
 
-const commandOn = (secrets: Command, name: string) =>
-  secrets.command(name).argument('<secret>').addOption(stackFlag());
+const commandOn = (secrets: Command, name: string) => secrets.command(name).argument('<secret>').addOption(stackFlag());
 
 /** Adds the commands below `secret`. */
 export function addSecretCommands(program: Command, host: SecretHost): void {
@@ -62,9 +61,7 @@ export function addSecretCommands(program: Command, host: SecretHost): void {
   command('history').run(async (context, name, { stack }) =>
     printVersions(context, await context.ops.secretHistory({ name, stack }), [], () => []),
   );
-  command('delete').run(async (context, name, { stack }) =>
-    printDeleted(context, await context.ops.deleteSecret({ name, stack })),
-  );
+  command('delete').run(async (context, name, { stack }) => printDeleted(context, await context.ops.deleteSecret({ name, stack })));
   secrets
     .command('public-key')
     .run(async (context) => printText(context, await context.ops.readPublicKey(), ({ public_key: key }) => `${key}\n`));

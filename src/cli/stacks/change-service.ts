@@ -16,8 +16,7 @@ export async function changeServiceFrom(context: Context, input: ChangeInput, fl
   return deploy(context, undefined, (consent) => context.ops.changeService({ ...input, service, ...consent }), deployFlags(flags));
 }
 
-const command = (group: Command, name: string) =>
-  group.command(name).argument('<service>').addOption(allowFlag()).addOption(waitFlag());
+const command = (group: Command, name: string) => group.command(name).argument('<service>').addOption(allowFlag()).addOption(waitFlag());
 const removing = (keys: readonly string[]): Record<string, null> => Object.fromEntries(keys.map((key) => [key, null]));
 
 export function addChangeCommands(program: Command, stdin: StackHost['stdin']): void {
@@ -47,11 +46,9 @@ export function addChangeCommands(program: Command, stdin: StackHost['stdin']): 
   command(domain, 'remove')
     .argument('<host>')
     .run((context, service, host, flags) => changeServiceFrom(context, { service, domains: removing([host.toLowerCase()]) }, flags));
-  domain
-    .command('check <host>')
-    .run(async (context, host) => {
-      const check = await context.ops.checkDomain({ host: host.toLowerCase() });
-      printText(context, check, ({ message }) => `${message}\n`);
-      return check.state === 'cluster' ? exitCodes.done : exitCodes.failed;
-    });
+  domain.command('check <host>').run(async (context, host) => {
+    const check = await context.ops.checkDomain({ host: host.toLowerCase() });
+    printText(context, check, ({ message }) => `${message}\n`);
+    return check.state === 'cluster' ? exitCodes.done : exitCodes.failed;
+  });
 }

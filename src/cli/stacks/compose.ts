@@ -14,7 +14,11 @@ export function composeOptions<Arguments extends unknown[]>(command: Command<Arg
   return command
     .option('-f, --file <file>', 'compose file; may be given more than once, and later ones override earlier ones', collect)
     .addOption(asInSwarm.argParser(collect))
-    .option('--env-file <file>', 'file with environment variables, instead of .env beside the compose file; may be given more than once', collect)
+    .option(
+      '--env-file <file>',
+      'file with environment variables, instead of .env beside the compose file; may be given more than once',
+      collect,
+    )
     .option('--profile <name>', 'also use the services of this profile; may be given more than once', collect);
 }
 

@@ -164,12 +164,10 @@ async function approve(context: Context, stack: string, commit: string, flags: G
 
 /** Adds these commands below `stack`. */
 export function addFollowingCommands(stacks: Command): void {
-  stacks
-    .command('pause <stack>')
-    .run(async (context, stack) => {
-      await context.ops.pauseStack({ stack });
-      printText(context, { stack }, () => `${stack} is paused; to continue: photoncloud-ctl stack resume ${stack}\n`);
-    });
+  stacks.command('pause <stack>').run(async (context, stack) => {
+    await context.ops.pauseStack({ stack });
+    printText(context, { stack }, () => `${stack} is paused; to continue: photoncloud-ctl stack resume ${stack}\n`);
+  });
   stacks
     .command('resume <stack>')
     .addOption(waitFlag())
@@ -196,11 +194,9 @@ export function addFollowingCommands(stacks: Command): void {
       const advice = 'The git server must reach this address, and trust: photoncloud-ctl cert root. For a public one, set dashboard_host';
       if (!webhook.is_dashboard_host) context.terminal.err(`${advice}\n`);
     });
-  stacks
-    .command('disconnect <stack>')
-    .run(async (context, stack) => {
-      const changed = await context.ops.disconnectStack({ stack });
-      if (!changed) throw new PhotonError('not_found', `the stack ${stack} follows no repository`);
-      printText(context, { stack }, () => `${stack} is disconnected; revoke its token or deploy key at the git server\n`);
-    });
+  stacks.command('disconnect <stack>').run(async (context, stack) => {
+    const changed = await context.ops.disconnectStack({ stack });
+    if (!changed) throw new PhotonError('not_found', `the stack ${stack} follows no repository`);
+    printText(context, { stack }, () => `${stack} is disconnected; revoke its token or deploy key at the git server\n`);
+  });
 }

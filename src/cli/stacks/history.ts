@@ -13,18 +13,16 @@ import { composeOptions } from './compose.ts';
 
 /** Adds these commands below `stack`. */
 export function addStackHistory(stacks: Command, env: Environment): void {
-  stacks
-    .command('history <stack>')
-    .run(async (context, stack) => {
-      printTable(context, await context.ops.stackHistory({ stack }), ['NUMBER', 'AGE', 'BY', 'STATE', 'FROM', 'CHANGED'], (one) => [
-        String(one.number),
-        ageOf(one.created_at, context.clock.now()),
-        one.created_by,
-        `${one.state}${one.version === undefined ? ', not kept' : ''}`,
-        one.description,
-        listed([...(one.services ?? []), ...(one.dropped ?? [])].map((name) => name.replace(`${stack}-`, ''))),
-      ]);
-    });
+  stacks.command('history <stack>').run(async (context, stack) => {
+    printTable(context, await context.ops.stackHistory({ stack }), ['NUMBER', 'AGE', 'BY', 'STATE', 'FROM', 'CHANGED'], (one) => [
+      String(one.number),
+      ageOf(one.created_at, context.clock.now()),
+      one.created_by,
+      `${one.state}${one.version === undefined ? ', not kept' : ''}`,
+      one.description,
+      listed([...(one.services ?? []), ...(one.dropped ?? [])].map((name) => name.replace(`${stack}-`, ''))),
+    ]);
+  });
   composeOptions(stacks.command('diff <stack>'))
     .argument('[from]', 'the number of a deployment; by default the one before the latest', positiveNumber)
     .argument('[to]', 'the number of another one; by default the latest', positiveNumber)

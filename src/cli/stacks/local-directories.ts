@@ -13,6 +13,7 @@ import type { LocalDirectories } from '#ops/stacks/directories.ts';
 import { isWithin } from '#model/core/path.ts';
 import { ApiMismatch } from '#plan/apps/instances/engine-api.ts';
 import { askEngine } from '#platform/system/engine-request.ts';
+import { findProgram } from '#platform/system/exec.ts';
 import { unmountedDiskOf } from '#platform/system/fstab.ts';
 import type { Environment } from '#cli/core/options.ts';
 
@@ -38,13 +39,20 @@ function unsendable(path: string, why: string): PhotonError {
   });
 }
 
+/** Returns the program that packs `path`. Throws `invalid_argument` on another system than Linux without it: BSD's tar lacks our options. */
+async function gnuTar(path: string): Promise<string> {
+  const found = process.platform === 'linux' ? 'tar' : await findProgram('gtar');
+  if (found === undefined) throw unsendable(path, 'that needs GNU tar as gtar in the PATH (on macOS: brew install gnu-tar)');
+  return found;
+}
+
 async function* read(path: string): AsyncGenerator<Uint8Array> {
   const real = await realpath(path).catch(() => path);
   const members = (await stat(real).catch(() => undefined))?.isFile()
     ? [`--transform=s,.*,${archiveRoot}/${singleFile},S`, `--directory=${dirname(real)}`, `./${basename(real)}`]
     : [`--transform=s,^\\.,${archiveRoot},S`, `--directory=${path}`, '.'];
   const args = ['--create', '--file=-', '--format=gnu', '--sort=name', '--numeric-owner', '--no-unquote', ...members];
-  const tar = spawn('tar', args, { stdio: ['ignore', 'pipe', 'pipe'] });
+  const tar = spawn(await gnuTar(path), args, { stdio: ['ignore', 'pipe', 'pipe'] });
   const problem = Promise.all([once(tar, 'close'), text(tar.stderr)]).then(
     ([[code], said]) => (code === 0 ? undefined : (said.split('\n')[0] ?? '')),
     ({ message }: Error) => message,

@@ -28,8 +28,7 @@ export const deployFlags = ({ wait, allowHostAccess }: Flags) => ({ allowHostAcc
 
 /** Adds these commands below `stack`. */
 export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): void {
-  const command = (name: string) =>
-    stacks.command(name).argument('<stack>').addOption(allowFlag()).addOption(waitFlag());
+  const command = (name: string) => stacks.command(name).argument('<stack>').addOption(allowFlag()).addOption(waitFlag());
   command('edit')
     .argument('[name]', 'a path from the first compose file, such as .env; by default that compose file')
     .addOption(pruneFlag())

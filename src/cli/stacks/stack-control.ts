@@ -40,14 +40,12 @@ export function addStackControl(stacks: Command): void {
       const selected = await shown(context, context.ops.selectServices({ stack, services }));
       return logs(context, services.length === 0 ? [`stack/${stack}`] : selected.map(({ name }) => `service/${name}`), options);
     });
-  stacks
-    .command('env <stack> [service...]')
-    .run(async (context, stack, services) => {
-      printResult(context, await shown(context, context.ops.stackVariables({ stack, services })), (found) => {
-        const lines = found.flatMap(({ service, variables }) => [`# ${service}`, ...Object.entries(variables).map((one) => one.join('='))]);
-        for (const line of lines) context.terminal.out(`${escapeInvisible(line)}\n`);
-      });
+  stacks.command('env <stack> [service...]').run(async (context, stack, services) => {
+    printResult(context, await shown(context, context.ops.stackVariables({ stack, services })), (found) => {
+      const lines = found.flatMap(({ service, variables }) => [`# ${service}`, ...Object.entries(variables).map((one) => one.join('='))]);
+      for (const line of lines) context.terminal.out(`${escapeInvisible(line)}\n`);
     });
+  });
 }
 
 function shown<R>({ terminal }: Context, operation: AsyncGenerator<MessageEvent, R>): Promise<R> {

@@ -2,7 +2,6 @@
 import { hostname } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
-import { PhotonError } from '#model/core/errors.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { follow } from '#ops/core/stream.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
@@ -30,12 +29,8 @@ export function addStackCommands(program: Command, host: StackHost): void {
   const stacks = program.command('stack');
   addDeploy(stacks, host);
   addPull(stacks);
-  stacks
-    .command('list')
-    .run((context) => list(context));
-  stacks
-    .command('status <stack>')
-    .run((context, stack) => status(context, stack));
+  stacks.command('list').run((context) => list(context));
+  stacks.command('status <stack>').run((context, stack) => status(context, stack));
   addStackHistory(stacks, env);
   addStackRedeploy(stacks, host);
   addFollowingCommands(stacks);

@@ -13,10 +13,7 @@ export function addStoreCommands(program: Command, env: Environment): void {
   const store = program.command('store');
   addMovingCommands(store);
   addUpkeepCommands(store);
-  caOptions(
-    store
-      .command('secure'),
-  )
+  caOptions(store.command('secure'))
     .option('--out <dir>', 'directory for the files of the etcd members', './etcd-tls')
     .option('--member-dir <dir>', 'directory of these files on the machines of the store (default for etcd: /etc/etcd/tls)')
     .option('--dry-run', 'show the changes, write nothing', false)
@@ -25,10 +22,7 @@ export function addStoreCommands(program: Command, env: Environment): void {
       const ca = await sourceOf(options, env);
       return secureStore(context, { ca, out, memberDir, dryRun });
     });
-  caOptions(
-    store
-      .command('credentials'),
-  )
+  caOptions(store.command('credentials'))
     .option('--name <name>', 'name of the user, if several have certificates', operatorName)
     .option('--out <dir>', 'directory for the files (default: that of the configuration file in use)')
     .addOption(durationFlag('--ttl <duration>', 'how long the certificate is valid', '365d'))
@@ -72,16 +66,12 @@ function addMovingCommands(store: Command): void {
 
 function addUpkeepCommands(store: Command): void {
   const loadMaintenance = () => import('./maintenance.ts');
-  store
-    .command('status')
-    .runOnStore(async (context) => (await loadMaintenance()).storeStatus(context));
+  store.command('status').runOnStore(async (context) => (await loadMaintenance()).storeStatus(context));
   store
     .command('compact')
     .argument('[revision]', 'revision, as store status prints it', parseRevision)
     .runOnStore(async (context, revision) => (await loadMaintenance()).compactStore(context, revision));
-  store
-    .command('defrag')
-    .runOnStore(async (context) => (await loadMaintenance()).defragmentStore(context));
+  store.command('defrag').runOnStore(async (context) => (await loadMaintenance()).defragmentStore(context));
 }
 
 function parseRevision(text: string): number {

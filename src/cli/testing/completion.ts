@@ -76,7 +76,7 @@ export async function checkShell(shell: string, { dir, env }: Sample): Promise<v
   writeFileSync(join(dir, 'manifests/my web.yaml'), '');
   const ran = await typeInto(shell, dir, env, [
     'photoncloud-ctl roll\tsta\tw\t',
-    'photoncloud-ctl node drain rack:\t--wait',
+    'pcctl node drain rack:\t--wait',
     'photoncloud-ctl get instance w\tweb-0\t--output=js\t',
     './bin/photoncloud-ctl apply -f man\tmy\t--dry\t',
     'photoncloud-ctl cert init --ca-dir man\t',
@@ -100,7 +100,7 @@ async function typeInto(shell: string, dir: string, env: Record<string, string>,
   writeFileSync(script, scripts[shell] ?? '');
   writeFileSync(ran, '');
   const program = `#!/bin/sh\n[ "$1" = __complete ] && exec '${process.execPath}' '${ctl}' "$@"\nprintf '%s\\n' "$@" = >>'${ran}'\n`;
-  writeFileSync(join(bin, 'photoncloud-ctl'), program, { mode: 0o755 });
+  for (const name of ['photoncloud-ctl', 'pcctl']) writeFileSync(join(bin, name), program, { mode: 0o755 });
   const path = `${bin}:${process.env['PATH']}`;
   const { NODE_COMPILE_CACHE } = process.env;
   const child = spawn(command[0] ?? '', command.slice(1), {

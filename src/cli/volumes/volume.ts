@@ -18,42 +18,33 @@ import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 import { addMoveCommands } from '#cli/moves/volume-move.ts';
 
 export function addVolumeCommands(program: Command): void {
-  const volume = program
-    .command('volume');
-  volume
-    .command('list')
-    .run((context) => print(context, context.ops.listVolumes(), (rows) => tableOf(rows, context)));
+  const volume = program.command('volume');
+  volume.command('list').run((context) => print(context, context.ops.listVolumes(), (rows) => tableOf(rows, context)));
   volume
     .command('show <name>')
     .run((context, name) =>
       print(context, context.ops.showVolume({ name }), (rows) => rows.map((row) => textOf(row, context.clock.now())).join('\n')),
     );
   addMoveCommands(volume);
-  volume
-    .command('bind <slot> <node>')
-    .run(async (context, slot, node) => {
-      printText(context, await context.ops.bindVolume({ slot, node }), () => `volume/${slot} bound to ${node}\n`);
-    });
-  volume
-    .command('release <slots...>')
-    .run(async (context, slots) => {
-      const released = await context.ops.releaseVolumes({ slots });
-      printDeleted(context, released);
-      return exitCodeOf(released);
-    });
-  volume
-    .command('start-empty <slots>')
-    .run(async (context, slots) => {
-      printResult(context, await context.ops.startEmpty({ slots }), ({ last_backup: last, node_id: node, volumes }) => {
+  volume.command('bind <slot> <node>').run(async (context, slot, node) => {
+    printText(context, await context.ops.bindVolume({ slot, node }), () => `volume/${slot} bound to ${node}\n`);
+  });
+  volume.command('release <slots...>').run(async (context, slots) => {
+    const released = await context.ops.releaseVolumes({ slots });
+    printDeleted(context, released);
+    return exitCodeOf(released);
+  });
+  volume.command('start-empty <slots>').run(async (context, slots) => {
+    printResult(context, await context.ops.startEmpty({ slots }), ({ last_backup: last, node_id: node, volumes }) => {
+      context.terminal.out(
+        `${slots.startsWith('/') ? 'services' : slots} may start on ${node} with the files that are now in ${visible(volumes.join(', '))}, if any\n`,
+      );
+      if (last !== undefined)
         context.terminal.out(
-          `${slots.startsWith('/') ? 'services' : slots} may start on ${node} with the files that are now in ${visible(volumes.join(', '))}, if any\n`,
+          `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
         );
-        if (last !== undefined)
-          context.terminal.out(
-            `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
-          );
-      });
     });
+  });
   volume
     .command('delete <name>')
     .option('--node <node>', 'only on this node')

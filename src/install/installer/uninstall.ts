@@ -25,7 +25,7 @@ import { askEngine } from '#platform/system/engine-request.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { runUfw } from '#platform/system/ufw.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
+import { removeShortLinkScript, removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
 import { endTrial } from '#install/upgrade/activate.ts';
 import type { InstallHost } from '#install/context.ts';
 import { tryTool } from '#install/machine/facts.ts';
@@ -116,5 +116,6 @@ async function deleteData(paths: readonly string[]): Promise<void> {
   for (const user of unitUsers) await tryTool('userdel', user);
   // A package removes its own programs.
   if (existsSync('/usr/lib/photoncloud')) return;
+  await runProgram('sh', ['-c', removeShortLinkScript()]);
   await runProgram('rm', ['-rf', installPaths.root, ...linkedPrograms.map((name) => `/usr/bin/${name}`)]);
 }

@@ -13,7 +13,7 @@ import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import { type Terminal, paint, visible } from '#platform/terminal.ts';
 import type { InstallHost } from '#install/context.ts';
 import { askDocker, readMachine } from './facts.ts';
-import { installPaths, unitPrograms, unitUsers } from '#model/install/installation.ts';
+import { installPaths, unitPrograms, unitUsers, needsFullPackage } from '#model/install/installation.ts';
 
 const byHand = 'docs/guides/install-by-hand.md';
 
@@ -27,7 +27,7 @@ export async function requireRelease(): Promise<Release> {
   const release = await ownRelease();
   if (release) return release;
   throw new PhotonError('unsupported', 'this program is not part of a release', {
-    next: `Use that of a package or a tarball, which \`make package\` builds. To run these programs yourself, see ${byHand}`,
+    next: `${needsFullPackage}. In the source tree, \`make package\` builds them. To run these programs yourself, see ${byHand}`,
   });
 }
 

@@ -9,6 +9,7 @@ import path from 'node:path';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type KernelProcess, listensAt, processesNaming, processesWith } from '#platform/system/procfs.ts';
+import { needsFullPackage } from '#model/install/installation.ts';
 import { findBeside } from '#platform/system/exec.ts';
 import { PhotonError } from '#model/core/errors.ts';
 
@@ -24,7 +25,7 @@ async function programNamed(name: string): Promise<string> {
   const found = await findBeside(name);
   if (found !== undefined) return found;
   throw new PhotonError('not_found', `could not find ${name} next to this program or in the PATH`, {
-    next: 'Build all programs with: make build',
+    next: `${needsFullPackage}. In the source tree, run: make build`,
   });
 }
 

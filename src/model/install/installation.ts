@@ -86,3 +86,7 @@ export const isReleaseId = (id: unknown): id is string => typeof id === 'string'
 
 /** The namespace of the journal for processes that run as units. There, apps cannot displace the entries of the machine. */
 export const appJournal = 'photoncloud';
+
+/** What to do about a command that needs more of PhotonCloud than photoncloud-ctl, which is all that its npm package has. */
+export const needsFullPackage =
+  'This command needs all of PhotonCloud, not only its CLI: install the .deb, the .rpm or the tarball on a Linux machine, and run it there';

@@ -101,7 +101,8 @@ async function writeWhole(path: string, content: string, mode: number, group?: n
     await rm(temporary, { force: true });
     throw thrown;
   }
-  await syncPath(directory);
+  // Windows, where only the CLI runs, refuses to flush a directory.
+  if (process.platform !== 'win32') await syncPath(directory);
 }
 
 /** Reads synchronously: for a small file in the page cache, the four trips through the thread pool cost ten times as much as the read. */

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, readlink, realpath, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
-import { installPaths, isReleaseId, linkedPrograms, type ReleaseInfo, type Unit } from '#model/install/installation.ts';
+import { installPaths, isReleaseId, linkedPrograms, type ReleaseInfo, shortLink, type Unit } from '#model/install/installation.ts';
 import { runProgram } from './exec.ts';
 import { diskFiles } from './files.ts';
 import { hasSystemd, systemctl } from './systemd.ts';
@@ -12,6 +12,8 @@ import { hasSystemd, systemctl } from './systemd.ts';
 export interface Release extends ReleaseInfo {
   dir: string;
 }
+
+type Link = Record<keyof typeof shortLink, string>;
 
 /** Undefined if the directory is no release. Throws `invalid_argument` if its description is damaged. */
 export async function readRelease(dir: string): Promise<Release | undefined> {
@@ -68,6 +70,17 @@ export async function linkRelease(release: Release): Promise<void> {
   await replaceLink(installPaths.current, dir);
   for (const name of linkedPrograms)
     if (!existsSync(`/usr/bin/${name}`)) await symlink(join(installPaths.current, name), `/usr/bin/${name}`);
+  await addShortLink();
+}
+
+/** Creates the symlink with the short name, unless anything has that name. */
+export async function addShortLink({ path, target }: Link = shortLink): Promise<void> {
+  await symlink(target, path).catch((error: NodeJS.ErrnoException) => (error.code === 'EEXIST' ? undefined : Promise.reject(error)));
+}
+
+/** Returns the shell command that removes that symlink, and nothing else of its name. */
+export function removeShortLinkScript({ path, target }: Link = shortLink): string {
+  return `[ "$(readlink ${path})" != ${target} ] || rm -f ${path}`;
 }
 
 /** The id of the kept release whose Node.js a process runs; undefined for any other process. */

@@ -6,7 +6,7 @@ const user = { name: 'name of the user' };
 export const accessTexts: CommandTexts = {
   login: {
     summary: 'log in to a cluster from this machine',
-    text: "Log in to the API of a cluster, and use it for all later commands. Without --user, the command asks for a token, or uses single sign-on (SSO). --context gives the login a name.\nA CI pipeline needs no login: see `explain connection`.",
+    text: 'Log in to the API of a cluster, and use it for all later commands. Without --user, the command asks for a token, or uses single sign-on (SSO). --context gives the login a name.\nA CI pipeline needs no login: see `explain connection`.',
     args: { url: 'address of a controller, or several with commas' },
     examples: {
       'Log in with a password': 'login https://10.0.0.1:8443 --user anna',

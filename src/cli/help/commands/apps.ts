@@ -36,7 +36,10 @@ export const appTexts: CommandTexts = {
     examples: { 'See which images have run': 'rollout history shop-web' },
   },
   'rollout pause': { summary: 'pause a rollout', examples: { 'Replace no further instances': 'rollout pause shop-web' } },
-  'rollout resume': { summary: 'resume a paused rollout', examples: { 'Continue, and wait for the end': 'rollout resume shop-web --wait' } },
+  'rollout resume': {
+    summary: 'resume a paused rollout',
+    examples: { 'Continue, and wait for the end': 'rollout resume shop-web --wait' },
+  },
   'rollout promote': {
     summary: 'roll out the revision of the canaries',
     text: 'Replace all instances with the revision of the canaries. `explain rolling-update` shows how a service gets canaries.',
@@ -93,7 +96,10 @@ export const appTexts: CommandTexts = {
     summary: 'set an environment variable, and update the service',
     text: 'Set an environment variable of a service, and roll it out. In a stack, it is encrypted, overrides the compose file, and stays for later deployments. Outside a stack, every viewer can read it.\nThe value comes from a prompt or from stdin, so that it stays out of the history of your shell.',
     args: { name: 'name of the environment variable' },
-    examples: { 'Type the value at a prompt': 'env set shop-web API_KEY', 'Set it in a script': 'echo debug | env set shop-web LOG_LEVEL --wait' },
+    examples: {
+      'Type the value at a prompt': 'env set shop-web API_KEY',
+      'Set it in a script': 'echo debug | env set shop-web LOG_LEVEL --wait',
+    },
   },
   'env unset': {
     summary: 'remove environment variables',
@@ -119,7 +125,10 @@ export const appTexts: CommandTexts = {
     text: 'Create or change a secret, and update the services that use it. Without --generate or --from-file, the command asks for the value.',
     examples: { 'Rotate a key': 'secret set api_key --stack shop --from-file new-key.txt --wait' },
   },
-  'secret list': { summary: 'list the secrets, and the services that use them', examples: { 'List those of a stack': 'secret list --stack shop' } },
+  'secret list': {
+    summary: 'list the secrets, and the services that use them',
+    examples: { 'List those of a stack': 'secret list --stack shop' },
+  },
   'secret show': {
     summary: 'print the value of a secret',
     text: 'Print the value of a secret. This is recorded in the audit log.',
@@ -195,7 +204,10 @@ export const appTexts: CommandTexts = {
     text: "A service needs an operator's grant for access to its machine: bind mounts, devices, the Docker socket, the host network or `privileged`. `stack deploy` and `apply` ask for it.",
     guides: ['grants'],
   },
-  'grant list': { summary: 'list the grants, and whether they cover their services', examples: { 'See which services have host access': 'grant list' } },
+  'grant list': {
+    summary: 'list the grants, and whether they cover their services',
+    examples: { 'See which services have host access': 'grant list' },
+  },
   'grant add': {
     summary: 'grant the host access that services wait for',
     text: 'Show what services execute and which host access they ask for, and grant it.',

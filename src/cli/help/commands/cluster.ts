@@ -109,7 +109,10 @@ export const clusterTexts: CommandTexts = {
     args: { path: 'the file or directory of `store export`' },
     examples: { 'Import an export': 'store import backup.jsonl' },
   },
-  'store copy': { summary: 'copy all keys of a store into an empty one', examples: { 'Move to etcd': 'store copy --to https://10.0.0.5:2379' } },
+  'store copy': {
+    summary: 'copy all keys of a store into an empty one',
+    examples: { 'Move to etcd': 'store copy --to https://10.0.0.5:2379' },
+  },
   'store secure': {
     summary: 'require client certificates for the store',
     text: 'Require client certificates, and give each client only the rights that it needs. Run it again to repair them.',

@@ -36,7 +36,10 @@ export const machineTexts: CommandTexts = {
     summary: 'add machines to the cluster over SSH',
     text: 'Install PhotonCloud on machines over SSH, and join them to the cluster. Run it on a node. Without SSH, use `node token create`.',
     args: { hosts: 'the machines, each as [USER@]HOST; the user is root, or may use sudo' },
-    examples: { 'Add two servers': 'node add root@10.0.0.2 root@10.0.0.3', 'Add one that serves domains too': 'node add root@10.0.0.4 --roles ingress' },
+    examples: {
+      'Add two servers': 'node add root@10.0.0.2 root@10.0.0.3',
+      'Add one that serves domains too': 'node add root@10.0.0.4 --roles ingress',
+    },
     guides: ['add-machines'],
   },
   'node token': { summary: 'let machines join with a token, without SSH', guides: ['add-machines'] },

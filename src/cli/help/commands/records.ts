@@ -67,6 +67,9 @@ export const recordTexts: CommandTexts = {
     summary: 'print the script for Tab completion in a shell',
     text: 'Print the script that completes commands, options and names in a shell. The .deb and the .rpm install it.',
     args: { shell: 'the shell' },
-    examples: { 'Turn it on in fish': 'completion fish > ~/.config/fish/conf.d/photoncloud-ctl.fish', 'Print it for bash': 'completion bash' },
+    examples: {
+      'Turn it on in fish': 'completion fish > ~/.config/fish/conf.d/photoncloud-ctl.fish',
+      'Print it for bash': 'completion bash',
+    },
   },
 };

@@ -12,7 +12,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack deploy': {
     summary: 'create or update a stack from compose files or from git',
-    text: 'Create or update the services of a stack, like `docker compose up -d`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update.\nHealth checks, resource limits, volumes and cron jobs are set in the compose file: `explain` shows how.',
+    text: 'Create or update the services of a stack, like `docker compose up -d`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update.\nHealth checks, resource limits, volumes and backup schedules are set in the compose file: `explain` shows how.',
     examples: {
       'Deploy, and wait until all services are ready': 'stack deploy shop --wait',
       'Show what would change': 'stack deploy shop -f compose.yaml -f compose.prod.yaml --dry-run',
@@ -111,7 +111,10 @@ export const stackTexts: CommandTexts = {
     summary: 'set a variable of the compose file, as in .env',
     text: 'Store an environment variable in the cluster, and deploy the stack with it. It acts like a line of .env, so the compose file must use it. To give it directly to one service, use `env set`.\nThe value comes from a prompt or from stdin, so that it stays out of the history of your shell.',
     args: { name: 'name of the environment variable' },
-    examples: { 'Type the value at a prompt': 'stack set-env shop SMTP_PASSWORD', 'Set it in a script': 'echo 1.4.2 | stack set-env shop TAG' },
+    examples: {
+      'Type the value at a prompt': 'stack set-env shop SMTP_PASSWORD',
+      'Set it in a script': 'echo 1.4.2 | stack set-env shop TAG',
+    },
     guides: ['environment-variables'],
   },
   'stack unset-env': {

@@ -1,4 +1,4 @@
-// Packs photoncloud-ctl alone as an npm package, for laptops and CI pipelines.
+// Packs the CLI alone as an npm package, for laptops and CI pipelines.
 // Guarantees: the package needs only Node.js. It has no dependencies, no native code and no install scripts.
 import { copyFile, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -77,7 +77,7 @@ test('after a login, the daily commands and habits work', async () => {
   await must('pcctl restart web --wait=10m');
   await must('pcctl service scale web=2 --wait=10m');
   for (const [line, expected] of Object.entries({
-    status: /services/,
+    status: /2 ready of 2, 1 service/,
     'ps -a': /^SERVICE .*\nshop-web +shop-web-0-/,
     'stack ps shop': /shop-web +ready +2\/2/,
     'get pods shop-web': /shop-web-1-/,

@@ -10,9 +10,10 @@ import { networkTexts } from './commands/network.ts';
 import { observeTexts } from './commands/observe.ts';
 import { recordTexts } from './commands/records.ts';
 import { stackTexts } from './commands/stacks.ts';
+import { type CommandTexts, commonArguments } from './commands/text.ts';
 import { optionHint } from './habits.ts';
 import { layouts } from './layout.ts';
-import { type CommandTexts, commonArguments, docsDirectory, exampleLine, guidePath, programName } from './texts.ts';
+import { docsDirectory, exampleLine, guidePath, programName } from './texts.ts';
 
 export const commandTexts: CommandTexts = {
   ...stackTexts,

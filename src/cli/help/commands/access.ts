@@ -1,5 +1,5 @@
 // Help of the commands for logins, users and the audit log.
-import type { CommandTexts } from '#cli/help/texts.ts';
+import type { CommandTexts } from './text.ts';
 
 const user = { name: 'name of the user' };
 
@@ -98,7 +98,7 @@ export const accessTexts: CommandTexts = {
     args: { operation: 'name of the operation, such as deploy-stack' },
     examples: { 'Check that a token may deploy a stack': 'auth can-i deploy-stack --stack shop' },
   },
-  audit: { summary: 'read the audit log: which user changed what', guides: ['audit-log'] },
+  audit: { summary: 'read the audit log: which user changed what', guides: ['certificates'] },
   'audit list': {
     summary: 'list the audit log, oldest first',
     examples: {

@@ -1,5 +1,5 @@
 // Help of the commands that change, enter and configure running services.
-import type { CommandTexts } from '#cli/help/texts.ts';
+import type { CommandTexts } from './text.ts';
 
 const run = 'id of the run, from `job list JOB`';
 const registry = { host: 'host name of the registry, as in the names of its images' };

@@ -1,5 +1,5 @@
 // Help of the commands for the cluster's own backup, its certificates and its store.
-import type { CommandTexts } from '#cli/help/texts.ts';
+import type { CommandTexts } from './text.ts';
 
 const holder = 'service/NAME or node/ID';
 

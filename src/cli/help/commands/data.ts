@@ -1,5 +1,5 @@
 // Help of the commands for volumes, backups and databases.
-import type { CommandTexts } from '#cli/help/texts.ts';
+import type { CommandTexts } from './text.ts';
 
 const volume = { name: 'name of the volume, from `volume list`' };
 const target = { name: 'name of the target' };

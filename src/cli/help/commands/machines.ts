@@ -1,5 +1,5 @@
 // Help of the commands that install PhotonCloud, and add, maintain and remove machines.
-import type { CommandTexts } from '#cli/help/texts.ts';
+import type { CommandTexts } from './text.ts';
 
 const waiting = { machine: 'id of the machine, from `node list --pending`' };
 
@@ -13,7 +13,7 @@ export const machineTexts: CommandTexts = {
       'Create a cluster that spans several sites': 'install --network wireguard',
       'Restore a lost cluster from its backups': 'install --restore https://s3.example.com/backups --machines-are-off',
     },
-    guides: ['disaster-recovery'],
+    guides: ['firewall', 'sites', 'disaster-recovery'],
   },
   uninstall: {
     summary: 'remove PhotonCloud from this machine',

@@ -1,5 +1,5 @@
 // Help of the commands for domains, and for calls between services and machines.
-import type { CommandTexts } from '#cli/help/texts.ts';
+import type { CommandTexts } from './text.ts';
 
 const host = { host: 'the host name, such as shop.example.org' };
 const device = { name: 'name of the device' };

@@ -1,5 +1,5 @@
 // Help of the commands that show the state of a cluster and the causes of problems.
-import type { CommandTexts } from '#cli/help/texts.ts';
+import type { CommandTexts } from './text.ts';
 
 const channel = { name: 'name of the channel' };
 

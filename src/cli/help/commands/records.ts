@@ -1,5 +1,5 @@
 // Help of the commands for manifests and records, and of those about the command line itself.
-import type { CommandTexts } from '#cli/help/texts.ts';
+import type { CommandTexts } from './text.ts';
 
 const id = 'id of the record; none for `cluster` and `oidc`';
 
@@ -53,7 +53,7 @@ export const recordTexts: CommandTexts = {
   },
   delete: {
     summary: 'delete a service or other records',
-    text: 'Delete records. A deleted service stops, and the data in its volumes stays. Stacks, volumes, secrets and nodes have their own `delete` commands.',
+    text: 'Delete records. A deleted service stops, and the data in its volumes stays. Stacks, volumes, secrets and nodes have their own `delete` commands: unlike `node delete`, `delete node` revokes no certificate.',
     args: { ids: 'ids of the records' },
     examples: { 'Delete a service, and wait until it has stopped': 'delete service hello --wait' },
   },

@@ -1,5 +1,5 @@
 // Help of the commands for compose files and catalogs.
-import type { CommandTexts } from '#cli/help/texts.ts';
+import type { CommandTexts } from './text.ts';
 
 const ofStack = { service: 'services of the stack, as the compose file names them; by default all' };
 

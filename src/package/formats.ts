@@ -7,6 +7,7 @@ import { runProgram } from '#platform/system/exec.ts';
 import { type Release, removeShortLinkScript } from '#platform/system/release.ts';
 
 const packagedRelease = '/usr/lib/photoncloud';
+const documentation = '/usr/share/doc/photoncloud';
 const summary = 'runs containers and processes on your own Linux machines';
 const description = 'PhotonCloud places apps on machines, updates them without failed requests, and secures their calls with mTLS.';
 
@@ -77,7 +78,9 @@ export async function packRpm(release: Release, outDir: string): Promise<string>
   const target = Object.entries(architectures).find(([, arch]) => arch === release.arch)?.[0] ?? '';
   const name = `photoncloud-${release.version}-1.${target}.rpm`;
   await withTree(release, async (tree) => {
-    const shared = (await readdir(join(tree, 'usr/share'), { recursive: true, withFileTypes: true })).filter((entry) => entry.isFile());
+    const shared = (await readdir(join(tree, 'usr/share'), { recursive: true, withFileTypes: true })).filter(
+      (entry) => entry.isFile() && !entry.parentPath.startsWith(join(tree, documentation)),
+    );
     const spec = `Name: photoncloud
 Version: ${release.version}
 Release: 1
@@ -98,6 +101,7 @@ ${afterInstall}
 %defattr(-,root,root,-)
 ${packagedRelease}
 /usr/bin/*
+${documentation}
 ${shared.map((entry) => `/${relative(tree, join(entry.parentPath, entry.name))}`).join('\n')}
 `;
     const work = `${tree}.rpm`;

@@ -43,6 +43,13 @@ test('the .deb and the .rpm depend on nftables and recommend Docker and Caddy, a
   assert.doesNotMatch(page, /warning:/);
 });
 
+test('each package has the pages that messages name', async () => {
+  const page = /share\/doc\/photoncloud\/docs\/guides\/routes\.md$/.source;
+  assert.match(await shell('dpkg-deb --fsys-tarfile *_amd64.deb | tar -t'), new RegExp(`^\\./usr/${page}`, 'm'));
+  assert.match(await shell(`rpm --dbpath ${dir}/rpm -qpl *.x86_64.rpm`), new RegExp(`^/usr/${page}`, 'm'));
+  assert.match(await shell('tar -tf *_amd64.tar.gz'), new RegExp(page, 'm'));
+});
+
 test('the store of the arm64 package runs under qemu, and its ctl creates a cluster there', async (t) => {
   await shell('dpkg-deb --extract *_arm64.deb ../arm64');
   const release = join(dir, 'arm64/usr/lib/photoncloud');

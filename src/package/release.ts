@@ -1,8 +1,8 @@
-// Builds a release: one directory with the programs, their units, a private Node.js, completions and man pages.
+// Builds a release: one directory with the programs, their units, a private Node.js, completions, man pages and the documentation.
 // Guarantees: the directory works at any place, and needs nothing of the machine but a shell and glibc.
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { copyFile, cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { nativeName, programs } from './programs.ts';
 import { scripts } from '#cli/completion/scripts.ts';
@@ -54,6 +54,9 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
   await write('share/doc/photoncloud/copyright', await readFile(join(root, 'LICENSE')));
   await write('share/doc/photoncloud/LICENSE-node', await readFile(join(node, 'LICENSE')));
   await write('share/doc/photoncloud/THIRD-PARTY-LICENSES.txt', await readFile(join(programDir, 'THIRD-PARTY-LICENSES.txt')));
+  // Messages name pages of docs/, and these link to the other files.
+  for (const name of ['docs', 'examples', 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'])
+    await cp(join(root, name), join(dir, 'share/doc/photoncloud', name), { recursive: true });
   await runProgram('chmod', ['-R', 'u=rwX,go=rX', dir]);
   return { ...release, dir };
 }

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 const root = join(import.meta.dirname, '..');
 
 /** Each page with the fewest rows that it should have. */
-const pages = { 'docs/cases.md': 45, 'docs/threat-model.md': 25 };
+const pages = { 'docs/cases.md': 45, 'docs/security-tests.md': 25 };
 
 for (const [page, fewest] of Object.entries(pages)) {
   test(`each row in ${page} names at least one test, and all named tests exist`, () => {
@@ -28,3 +28,14 @@ for (const [page, fewest] of Object.entries(pages)) {
     }
   });
 }
+
+test('each "cannot" of the threat model has a row of tests, and each row is a statement there', () => {
+  const model = readFileSync(join(root, 'docs/threat-model.md'), 'utf8').replaceAll(/\[(.*?)\]\(.*?\)/g, '$1');
+  const itemsOf = (text: string): string[] => [...text.matchAll(/^- (.+)[;.]$/gm)].map(([, item = '']) => item);
+  const denials = (model.match(/cannot:\n\n(- .+\n)+/g) ?? []).flatMap(itemsOf);
+  const page = readFileSync(join(root, 'docs/security-tests.md'), 'utf8');
+  const rows = [...page.matchAll(/^\| (.+?) \| `/gm)].map(([, statement = '']) => statement);
+  assert.ok(denials.length >= 200, `${denials.length} statements`);
+  assert.deepEqual([...new Set(denials).difference(new Set(rows))], [], 'add these to docs/security-tests.md');
+  assert.deepEqual([...new Set(rows).difference(new Set(itemsOf(model)))], [], 'docs/threat-model.md lacks these');
+});

@@ -14,7 +14,7 @@ COVERAGE := --experimental-test-coverage --test-coverage-include='src/**/*.ts' -
 # Validators of records and configuration files are generated from the schemas, not committed.
 validators := node_modules/.validators
 
-.PHONY: help setup build package check test test-files test-real setup-all test-all test-failed test-status test-vm coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
+.PHONY: help setup build package docs docs-serve check test test-files test-real setup-all test-all test-failed test-status test-vm coverage soak soak-properties soak-sim soak-mesh soak-chainfire demo demo-cluster bench bench-mesh generate format clean
 
 # tsc, the linter, esbuild, etcd and Docker are written in Go: with more memory they need less processor time.
 check test test-real test-all test-failed: export GOGC := 400
@@ -42,6 +42,18 @@ package: build ## Build a .deb, an .rpm and a tarball for amd64 and arm64, and t
 	@e2e/setup.sh package
 	node src/package/main.ts
 
+# The generator has a package.json of its own, so that only these targets install it.
+site/node_modules/.setup: site/package-lock.json node_modules/.setup
+	npm ci --prefix site --ignore-scripts --no-fund --no-audit
+	@touch $@
+
+docs: site/node_modules/.setup ## Build the documentation as a static site with search, in dist/docs
+	node site/prepare.ts
+	site/node_modules/.bin/vitepress build site/.work
+
+docs-serve: docs ## Build the documentation, and serve it at http://localhost:4173
+	site/node_modules/.bin/vitepress preview site/.work
+
 check: $(validators) ## Check types, lint and import rules, format, dead code, generated files, words and links
 	tsc --checkers 2
 	tsc --checkers 1 -p src/dashboard
@@ -67,7 +79,7 @@ test-files: $(validators) ## Run the tests of `make test` without the checks, or
 test-real: setup ## Run one scenario on real parts (etcd, Docker, Caddy, ...) for each capability, as root
 	node e2e/run.ts capabilities
 
-setup-all: setup ## Also install what only `make test-all` needs, as root. Needs micromamba
+setup-all: setup site/node_modules/.setup ## Also install what only `make test-all` needs, as root. Needs micromamba
 	@e2e/setup.sh all
 	@node e2e/machines/systems.ts all
 	@e2e/machines/apt.sh >/dev/null
@@ -151,4 +163,4 @@ format: $(validators) ## Format the sources
 	biome format --write .
 
 clean: ## Remove all generated files
-	rm -rf node_modules dist bench/out coverage .work
+	rm -rf node_modules site/node_modules site/.work dist bench/out coverage .work

@@ -270,9 +270,10 @@ async function licenseOf(packageDir: string): Promise<string> {
 
 if (import.meta.main) {
   const outDir = join(root, 'dist');
-  // Removes old files that are no longer built, so that they are not run by mistake. Packages stay, and `.new` may be of a parallel build.
+  // Removes old files that are no longer built, so that they are not run by mistake. Packages and the site stay, and `.new` may be
+  // of a parallel build.
   for (const entry of await readdir(outDir).catch(() => [])) {
-    if (!(entry in programs) && entry !== nativeName && !packageName.test(entry) && !entry.endsWith('.new'))
+    if (!(entry in programs) && entry !== nativeName && entry !== 'docs' && !packageName.test(entry) && !entry.endsWith('.new'))
       await rm(join(outDir, entry), { recursive: true, force: true });
   }
   await buildPrograms(outDir);

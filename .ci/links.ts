@@ -1,4 +1,5 @@
 // Checks that each relative link and #anchor in the Markdown files exists, and each page of docs/ that a message or a comment names.
+// Also checks that docs/index.md, the navigation of the site, lists every page.
 // Anchors are those that GitHub derives from headings. Links to other sites are not followed.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -64,5 +65,15 @@ function problemOf({ file, target, base }: Link): string | undefined {
 }
 
 const problems = new Set(links.flatMap((link) => [problemOf(link) ?? []].flat().map((problem) => `${link.file}:${link.line}: ${problem}`)));
+
+const index = 'docs/index.md';
+const listed = [...readFileSync(index, 'utf8').matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(([, target = '']) => join('docs', target));
+for (const page of anchors.keys()) {
+  // A link to a directory, or to its index.md, lists all pages there.
+  const names = [page, `${dirname(page)}/`, `${dirname(page)}/index.md`];
+  if (page.startsWith('docs/') && page !== index && !names.some((name) => listed.includes(name)))
+    problems.add(`${index}: add a line for ${page}`);
+}
+
 for (const problem of problems) process.stdout.write(`${problem}\n`);
 if (problems.size > 0) process.exitCode = 1;

@@ -19,11 +19,14 @@ const files = {
     '[5](#comment)',
     '| head |\n|---|\n| [6](b.md) |',
   ].join('\n\n'),
+  'docs/index.md': '- [A](guides/a.md): about [another page](unlisted.md)\n- [Decisions](adr/)',
+  'docs/adr/1.md': '# 1',
+  'docs/unlisted.md': '# Unlisted',
   'README.md': '<img src="docs/missing.png">\n\n[7](docs/guides/a.md#limits-2) [8](dist/built.txt)',
   'src/advice.ts': "'See docs/guides/a.md#limits.'\n'See docs/guides/a.md#renamed'",
 };
 
-test('a missing file or heading fails the check of links, with its place', () => {
+test('a missing file, heading or line of the index fails the check of links, with its place', () => {
   using root = mkdtempDisposableSync(join(tmpdir(), 'links-'));
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(root.path, name)), { recursive: true });
@@ -41,6 +44,7 @@ test('a missing file or heading fails the check of links, with its place', () =>
     'docs/guides/a.md:16: docs/guides/a.md has no heading for #comment',
     'docs/guides/a.md:20: docs/guides/b.md does not exist',
     'src/advice.ts:2: docs/guides/a.md has no heading for #renamed',
+    'docs/index.md: add a line for docs/unlisted.md',
   ]);
   assert.equal(status, 1);
 });

@@ -134,7 +134,7 @@ for (const file of globSync('examples/*.yaml', { cwd: root }).filter((one) => !d
 /** Blocks of YAML, and here-documents. */
 const examplePattern = /^ *```ya?ml\n(?<block>.*?)^ *```|<<(\w+)\n(?<here>.*?)^\2$/gms;
 
-for (const page of ['README.md', ...globSync('docs/{getting-started,concepts,guides,reference}/*.md', { cwd: root })])
+for (const page of ['README.md', ...globSync('docs/{getting-started,concepts,guides,reference,reference/records}/*.md', { cwd: root })])
   for (const { groups = {}, index } of read(page).matchAll(examplePattern)) {
     // A page shortens a certificate, and the shell expands paths.
     const text =

@@ -38,13 +38,13 @@ const path = `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin`;
 
 export interface DockerEngineHandle {
   readonly socketPath: string;
-  /** For agents: a proxy that admits only the requests in docs/reference/settings.md. */
+  /** For agents: a proxy that admits only the requests in docs/guides/docker-socket-proxy.md. */
   readonly agentSocketPath: string;
   /** Whether the tests started this engine: only then can they kill and restart it. */
   readonly isOurs: boolean;
   /**
    * Stops a private engine and removes everything that belongs to it. Does nothing to another engine. Throws if an agent has sent a request
-   * that docs/reference/settings.md does not list.
+   * that docs/guides/docker-socket-proxy.md does not list.
    */
   stop(): Promise<void>;
   /** Sends SIGKILL to dockerd; its containers keep running. */

@@ -84,5 +84,8 @@ test('commands in containers and unlisted families are refused, and then the end
   engine.closeAllConnections();
   await new Promise((resolve) => engine.close(resolve));
   assert.equal((await answerTo({ path: '/info' })).statusCode, 503, 'the engine is gone');
-  await assert.rejects(proxy.close(), /POST \/v1.41\/info to Docker, but docs\/reference\/settings.md does not list INFO with POST/);
+  await assert.rejects(
+    proxy.close(),
+    /POST \/v1.41\/info to Docker, but docs\/guides\/docker-socket-proxy.md does not list INFO with POST/,
+  );
 });

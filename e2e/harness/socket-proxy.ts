@@ -1,5 +1,5 @@
 // A proxy of a Docker socket for the agents in tests, as operators may run one.
-// Guarantees: refuses each request that docs/reference/settings.md does not list, and reports it. Passes all others unchanged, with back-pressure,
+// Guarantees: refuses each request that docs/guides/docker-socket-proxy.md does not list, and reports it. Passes all others unchanged, with back-pressure,
 // half-closed connections and no time limits.
 // Callers must: call `close`.
 import { Agent, createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
@@ -56,7 +56,7 @@ class Proxy implements SocketProxy {
   #admits({ method = '', url = '' }: IncomingMessage): boolean {
     const family = familyOf({ path: url });
     if (usedApi[family]?.includes(method)) return true;
-    const refused = `an agent sent ${method} ${url} to Docker, but docs/reference/settings.md does not list ${family} with ${method}: add it there and to usedApi, or do without it`;
+    const refused = `an agent sent ${method} ${url} to Docker, but docs/guides/docker-socket-proxy.md does not list ${family} with ${method}: add it there and to usedApi, or do without it`;
     if (!this.#refused.has(refused)) process.stderr.write(`${refused}\n`);
     this.#refused.add(refused);
     return false;

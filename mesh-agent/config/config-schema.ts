@@ -7,11 +7,11 @@ const label = {
   type: 'string',
   pattern: '^[a-z0-9]([a-z0-9-]*[a-z0-9])?$',
   maxLength: 63,
-  description: 'lower-case letters, digits and inner dashes',
+  title: 'lower-case letters, digits and inner dashes',
 } as const;
 const text = { type: 'string', minLength: 1 } as const;
-const cidr = { type: 'string', pattern: '^[0-9a-fA-F:.]+/[0-9]{1,3}$', description: 'a subnet such as 10.210.0.0/26' } as const;
-const endpoint = { type: 'string', pattern: '^https?://[^/]+/?$', description: 'http://HOST:PORT or https://HOST:PORT' } as const;
+const cidr = { type: 'string', pattern: '^[0-9a-fA-F:.]+/[0-9]{1,3}$', title: 'a subnet such as 10.210.0.0/26' } as const;
+const endpoint = { type: 'string', pattern: '^https?://[^/]+/?$', title: 'http://HOST:PORT or https://HOST:PORT' } as const;
 
 function table(properties: Record<string, object>, required: readonly string[]): object {
   return { type: 'object', additionalProperties: false, properties, required };
@@ -70,7 +70,7 @@ export const schema: ConfigSchema = {
           bind: {
             ...listenAddress,
             pattern: `${listenAddress.pattern}|^unix:/.{1,100}$`,
-            description: `${listenAddress.description}, or unix:/PATH`,
+            title: `${listenAddress.title}, or unix:/PATH`,
           },
         },
         ['service', 'bind'],
@@ -97,7 +97,7 @@ export const schema: ConfigSchema = {
         node_id: text,
         chainfire_endpoint: {
           anyOf: [endpoint, { type: 'array', minItems: 1, items: endpoint }],
-          description: `${endpoint.description}, or a list`,
+          title: `${endpoint.title}, or a list`,
         },
         ...credentialKeys,
       },

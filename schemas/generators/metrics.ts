@@ -8,6 +8,7 @@ import type { Controller } from '#controller/controller.ts';
 import { createControllerMetrics } from '#controller/metrics.ts';
 import { createMeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { createRegistry } from '#platform/net/health-server.ts';
+import { code, pageOf, type Pages, tableOf } from './reference/fields.ts';
 
 export interface MetricInfo {
   name: string;
@@ -25,14 +26,16 @@ function metricsOf(fill: (registry: Registry) => Registry | void): MetricInfo[] 
 const shared = metricsOf(() => undefined);
 const isOwn = ({ name }: MetricInfo): boolean => !shared.some((one) => one.name === name);
 
-const programs: readonly { title: string; address: string; metrics: MetricInfo[] }[] = [
+const programs: readonly { title: string; about: string; address: string; metrics: MetricInfo[] }[] = [
   {
     title: 'photoncloud-controller',
+    about: 'The controller reports lost nodes, missing instances, and whether it leads.',
     address: '`health.listen`, by default `127.0.0.1:8442`',
     metrics: metricsOf((registry) => createControllerMetrics(registry).watch({} as Controller)),
   },
   {
     title: 'photoncloud-agent',
+    about: 'The agent reports its own work, the disks of its machine, and the CPU, memory and network usage of each instance.',
     address: '`health.listen`, by default `127.0.0.1:9101`',
     metrics: metricsOf((registry) => {
       createAgentMetrics(registry, { cluster: '', node: '' });
@@ -41,11 +44,13 @@ const programs: readonly { title: string; address: string; metrics: MetricInfo[]
   },
   {
     title: 'photoncloud-mesh-agent',
+    about: 'The sidecar reports the calls between services: their number, latency and failures.',
     address: '`mesh.health_listen` of the agent, by default a random port',
     metrics: metricsOf((registry) => void createMeshMetrics(registry)),
   },
   {
     title: 'photoncloud-chainfire',
+    about: 'The embedded store reports its size and its clients.',
     address: '`--health-listen`, by default none',
     metrics: metricsOf(() => createStoreMetrics({} as Store, () => 0)),
   },
@@ -55,25 +60,37 @@ export const allMetrics: readonly MetricInfo[] = [...shared, ...programs.flatMap
 
 function table(metrics: readonly MetricInfo[]): string {
   const rows = metrics.map(({ name, type, labelNames, help }) => {
-    const labels = labelNames.filter((label) => label !== 'le').map((label) => `\`${label}\``);
-    return `| \`${name}\` | ${type} | ${labels.join(', ')} | ${help.replaceAll('|', '\\|')} |`;
+    const labels = labelNames.filter((label) => label !== 'le').map(code);
+    return [code(name), type, `${help}${labels.length > 0 ? ` Labels: ${labels.join(', ')}.` : ''}`];
   });
-  return ['| metric | type | labels | meaning |', '|---|---|---|---|', ...rows].join('\n');
+  return tableOf(['Metric', 'Type', 'Description'], rows);
 }
 
-const head = `# Metrics
+const introduction = `Each daemon of PhotonCloud serves metrics in the format of Prometheus. Use them if you have your own monitoring, such as Prometheus with Grafana. You need none of it to [see CPU and memory usage](docs/guides/usage.md) or to [get alerts](docs/guides/alerts.md), because both are built in.
 
-<!-- Made from the programs by \`make generate\`. Do not edit. -->
+## Scrape the metrics
 
-Each program serves its metrics for Prometheus at \`/metrics\`, over plain HTTP. By default, only programs of the same machine can read them. If Prometheus runs elsewhere, choose an address that only Prometheus can reach, in the [settings](settings.md):
+The metrics are at \`/metrics\`, over plain HTTP and without a login. By default, only programs on the same machine can read them:
 
-| program | address |
-|---|---|
-${programs.map(({ title, address }) => `| [${title}](#${title}) | ${address} |`).join('\n')}
+\`\`\`console
+$ curl -s http://127.0.0.1:8442/metrics | grep ^photoncloud
+photoncloud_controller_pass_seconds_bucket{le="0.001"} 49
+photoncloud_controller_pass_seconds_bucket{le="0.005"} 195
+…
+\`\`\`
 
-## Get alerts
+If Prometheus runs on another machine, change the listen address in the [settings](docs/reference/settings.md). Choose an address that only Prometheus can reach.
 
-[examples/alerts.yaml](../examples/alerts.yaml) has rules for a lost node, missing instances, a cluster without a leader, an unreachable or almost full store, certificates that are not renewed, apps near their memory limit, and disks that fill up. Copy it to the machine with Prometheus, and name it in \`prometheus.yml\`:
+${tableOf(
+  ['Daemon', 'Listen address'],
+  programs.map(({ title, address }) => [`[${title}](#${title})`, address]),
+)}
+
+## Get alerts from Prometheus
+
+[examples/alerts.yaml](docs/../examples/alerts.yaml) has alerting rules. They cover a lost node, missing instances, a cluster without a leader, an unreachable or almost full store, certificates that are not renewed, apps near their memory limit, and disks that fill up.
+
+Copy the file to the machine with Prometheus, and name it in \`prometheus.yml\`:
 
 \`\`\`yaml
 rule_files: [/etc/prometheus/photoncloud-alerts.yaml]
@@ -83,12 +100,13 @@ scrape_configs:
       - targets: ["10.0.0.1:8442", "10.0.0.1:9101", "10.0.0.2:9101"]
 \`\`\`
 
-The rules expect one cluster for each Prometheus. The rule for certificates needs the metrics of the sidecars: give \`mesh.health_listen\` a fixed port, and add it to the targets. The rule for a full store works with etcd too.
+The rules expect one cluster for each Prometheus. The rule for a full store works with etcd too. The rule for certificates needs the metrics of the sidecars: give \`mesh.health_listen\` a fixed port, and add it to the targets.`;
 
-The metrics \`photoncloud_instance_…\` have the usage of each instance. \`photoncloud-ctl top\` [shows it](../guides/usage.md) without Prometheus.`;
-
-export const metricsPage = `${[
-  head,
-  ...programs.map(({ title, metrics }) => `## ${title}\n\n${table(metrics.filter(isOwn))}`),
-  `## All programs\n\n${table(shared)}`,
-].join('\n\n')}\n`;
+export const metricsPages = (): Pages =>
+  pageOf('docs/reference/metrics.md', 'Prometheus metrics', [
+    introduction,
+    ...programs.flatMap(({ title, about, metrics }) => [`## ${title}`, about, table(metrics.filter(isOwn))]),
+    '## All daemons',
+    'Each daemon also has these metrics about its own process.',
+    table(shared),
+  ]);

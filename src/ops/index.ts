@@ -1,84 +1,9 @@
 // Every operation on a cluster: `(context, input) => Promise<Result>`, or an async generator that yields progress and returns the result.
 // Input, progress and results are plain data. An operation never prints, knows no exit code and reads no local file.
 // Its docstring ends with `@role ROLE[ for stacks][, changes][, secret]`: see `OperationRule`.
+// The comment above a group is its name in the reference of the API.
 
-// Writing records
-export { applyDocuments, diffDocuments, putRecord } from '#ops/records/apply.ts';
-export { readForEdit, writeEdit } from '#ops/records/edit.ts';
-export { waitFloatingAddress } from '#ops/ingress/floating-address.ts';
-export { deleteRecords } from '#ops/write/delete.ts';
-export { bindVolume } from '#ops/volumes/bind.ts';
-export { cancelMove, chooseVolume, copyVolume, listMoves, moveVolume, waitMove } from '#ops/moves/moves.ts';
-export { startEmpty } from '#ops/volumes/start-empty.ts';
-export { releaseVolumes } from '#ops/volumes/release.ts';
-
-// Grants
-export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/grants.ts';
-
-// Secrets
-export { deleteSecret, listSecrets, readPublicKey, secretHistory, setSecret, showSecret } from './secrets/secrets.ts';
-
-// Registry logins
-export { listLogins, loginRegistry, logoutRegistry, testLogin } from '#ops/images/registries.ts';
-
-// Users
-export { deleteUser, disableUser, inviteUser, listUsers, setUserRoles } from '#ops/access/users.ts';
-
-// Tokens, sessions and passkeys
-export {
-  createApiToken,
-  createLoginLink,
-  createPersonalToken,
-  deletePasskey,
-  endSession,
-  listApiTokens,
-  listPasskeys,
-  listSessions,
-  revokeApiToken,
-} from '#ops/access/credentials.ts';
-
-// Reading records
-export { followEvents, listEvents, listPastProblems } from '#ops/explain/events.ts';
-export { describeRecords } from '#ops/explain/describe.ts';
-export { getRecords, listRecords } from './records/get.ts';
-export { completeName } from '#ops/store/short-names.ts';
-export { watchRecords } from './records/watch.ts';
-
-// Explaining
-export { diagnoseCluster } from '#ops/explain/doctor/diagnose.ts';
-export { clusterStatus, listProblems } from '#ops/explain/status.ts';
-export { explainSubject } from '#ops/explain/why.ts';
-
-// Backups of volumes
-export { includeInBackups } from './backups/coverage.ts';
-export { listBackups, readBackupAccess, runBackup, waitBackup } from './backups/backups.ts';
-export { restoreBackup, restoreRevision } from '#ops/moves/restore.ts';
-export { addBackupTarget, listBackupTargets, removeBackupTarget, testBackupTarget } from './backups/targets.ts';
-
-// Alerts
-export { addAlertChannel, deleteAlertChannel, listAlertChannels, testAlertChannel } from '#ops/explain/alerts.ts';
-
-// Rollouts
-export { compareCanary } from '#ops/explain/canary.ts';
-export {
-  compareRevisions,
-  pauseRollout,
-  promoteRollout,
-  restartService,
-  resumeRollout,
-  rolloutHistory,
-  rolloutStatus,
-} from '#ops/apps/rollouts.ts';
-export { diffUndo, undoRollout } from '#ops/stacks/undo.ts';
-export { changeService } from '#ops/stacks/change-service.ts';
-export { scaleServices } from '#ops/apps/scale.ts';
-export { waitGone, waitServices } from '#ops/apps/wait/services.ts';
-
-// Jobs and stacks
-export { listJobs, listRuns } from './jobs/list.ts';
-export { runOnce } from './jobs/one-off.ts';
-export { followJobOutput, readJobOutput } from './jobs/output.ts';
-export { runJob, stopRun, waitRun } from './jobs/runs.ts';
+// Stacks
 export { buildLog } from './stacks/build.ts';
 export { restartStack, selectServices, stackVariables, startStack, stopStack } from './stacks/control.ts';
 export { convertBundle } from './stacks/convert.ts';
@@ -102,60 +27,130 @@ export { editStack, readStackFile, rollbackStack, setStackVariables } from './st
 export { readStackVariables } from './stacks/variables.ts';
 export { stackUrls } from './stacks/urls.ts';
 
-// Catalogues
+// Services and rollouts
+export { compareCanary } from '#ops/explain/canary.ts';
+export {
+  compareRevisions,
+  pauseRollout,
+  promoteRollout,
+  restartService,
+  resumeRollout,
+  rolloutHistory,
+  rolloutStatus,
+} from '#ops/apps/rollouts.ts';
+export { diffUndo, undoRollout } from '#ops/stacks/undo.ts';
+export { changeService } from '#ops/stacks/change-service.ts';
+export { scaleServices } from '#ops/apps/scale.ts';
+export { waitGone, waitServices } from '#ops/apps/wait/services.ts';
+
+// Jobs
+export { listJobs, listRuns } from './jobs/list.ts';
+export { runOnce } from './jobs/one-off.ts';
+export { followJobOutput, readJobOutput } from './jobs/output.ts';
+export { runJob, stopRun, waitRun } from './jobs/runs.ts';
+
+// Catalogs
 export { deployApp, diffApp, showApp } from './catalogs/apps.ts';
 export { addCatalog, listCatalogs, removeCatalog, searchApps, updateCatalog } from './catalogs/catalogs.ts';
+
+// Records
+export { applyDocuments, diffDocuments, putRecord } from '#ops/records/apply.ts';
+export { readForEdit, writeEdit } from '#ops/records/edit.ts';
+export { deleteRecords } from '#ops/write/delete.ts';
+export { describeRecords } from '#ops/explain/describe.ts';
+export { getRecords, listRecords } from './records/get.ts';
+export { completeName } from '#ops/store/short-names.ts';
+export { watchRecords } from './records/watch.ts';
+
+// Secrets and the master key
+export { deleteSecret, listSecrets, readPublicKey, secretHistory, setSecret, showSecret } from './secrets/secrets.ts';
+export { rotateKey, splitNewKey, unsealKey } from './secrets/master-key.ts';
+
+// Grants
+export { addGrant, listGrants, readForRevocation, revokeGrant } from './grants/grants.ts';
+
+// Images and registries
+export { listLogins, loginRegistry, logoutRegistry, testLogin } from '#ops/images/registries.ts';
+export { pushImage } from '#ops/images/push.ts';
+
+// Volumes
+export { bindVolume } from '#ops/volumes/bind.ts';
+export { cancelMove, chooseVolume, copyVolume, listMoves, moveVolume, waitMove } from '#ops/moves/moves.ts';
+export { startEmpty } from '#ops/volumes/start-empty.ts';
+export { releaseVolumes } from '#ops/volumes/release.ts';
+export { deleteVolume } from '#ops/volumes/delete.ts';
+export { listVolumes, showVolume } from '#ops/volumes/read.ts';
+
+// Backups
+export { includeInBackups } from './backups/coverage.ts';
+export { listBackups, readBackupAccess, runBackup, waitBackup } from './backups/backups.ts';
+export { restoreBackup, restoreRevision } from '#ops/moves/restore.ts';
+export { addBackupTarget, listBackupTargets, removeBackupTarget, testBackupTarget } from './backups/targets.ts';
+export { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';
 
 // Databases
 export { startDatabaseRestore } from './databases/restore.ts';
 export { startDatabaseRotation } from './databases/rotate.ts';
 export { allowDatabases, createDatabaseServer, listDatabases } from './databases/servers.ts';
 export { startDatabaseUpgrade } from './databases/upgrade.ts';
-export { listSinglePoints } from './explain/doctor/single-points.ts';
 export { cancelDatabaseChange, waitDatabaseChange } from './databases/change.ts';
 
-// Nodes and certificates
-export { addFirstCa, advanceCaRotation, caRotationStatus, checkCaRotation, checkNoCa, startCaRotation } from './certificates/ca.ts';
-export { findCertificates, listCertificates } from './certificates/inventory.ts';
-export { renewCertificates, revokeCertificates } from './certificates/revoke.ts';
-export { verifyCertificate } from './certificates/verify.ts';
-export { deleteNode, leaveNode } from './nodes/delete.ts';
-export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './nodes/intent.ts';
-export { cancelRebalance, previewRebalance, startRebalance, waitRebalanced } from '#ops/moves/rebalance.ts';
-export { cancelReboot, previewReboot, startReboot, waitRebooted } from '#ops/reboots/reboot.ts';
+// Routes and networks
+export { waitFloatingAddress } from '#ops/ingress/floating-address.ts';
 export { addDevice, deleteDevice } from '#ops/network/devices.ts';
-export { labelNode } from './nodes/labels.ts';
-export { createToken, revokeToken } from './nodes/tokens.ts';
-export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
 export { checkDomain } from '#ops/ingress/dns.ts';
 export { listHostCertificates, readInternalRoot } from '#ops/ingress/tls.ts';
-
-// The master key
-export { rotateKey, splitNewKey, unsealKey } from './secrets/master-key.ts';
-
-// Recovery
-export { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';
-
-// Upgrades
-export { finishUpgrade, readUpgradeState } from '#ops/install/upgrade.ts';
-
-// Roles
-export { canI, whoAmI } from '#ops/access/auth.ts';
-
-// Policies and audit
-export { listAudit, verifyAudit } from '#ops/access/audit.ts';
 export { listCalls } from '#ops/network/calls.ts';
 export { explainPolicy } from '#ops/network/explain.ts';
 export { enableNetwork, waitConnected } from '#ops/network/wireguard.ts';
 export { suggestMissingPolicies } from '#ops/network/suggestions.ts';
+export { findTunnelDestination } from '#ops/network/tunnels.ts';
 
-// Through agents
+// Nodes and upgrades
+export { deleteNode, leaveNode } from './nodes/delete.ts';
+export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './nodes/intent.ts';
+export { cancelRebalance, previewRebalance, startRebalance, waitRebalanced } from '#ops/moves/rebalance.ts';
+export { cancelReboot, previewReboot, startReboot, waitRebooted } from '#ops/reboots/reboot.ts';
+export { labelNode } from './nodes/labels.ts';
+export { createToken, revokeToken } from './nodes/tokens.ts';
+export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';
+export { finishUpgrade, readUpgradeState } from '#ops/install/upgrade.ts';
+
+// Certificates
+export { addFirstCa, advanceCaRotation, caRotationStatus, checkCaRotation, checkNoCa, startCaRotation } from './certificates/ca.ts';
+export { findCertificates, listCertificates } from './certificates/inventory.ts';
+export { renewCertificates, revokeCertificates } from './certificates/revoke.ts';
+export { verifyCertificate } from './certificates/verify.ts';
+
+// Users and tokens
+export { deleteUser, disableUser, inviteUser, listUsers, setUserRoles } from '#ops/access/users.ts';
+export {
+  createApiToken,
+  createLoginLink,
+  createPersonalToken,
+  deletePasskey,
+  endSession,
+  listApiTokens,
+  listPasskeys,
+  listSessions,
+  revokeApiToken,
+} from '#ops/access/credentials.ts';
+export { canI, whoAmI } from '#ops/access/auth.ts';
+
+// Audit log
+export { listAudit, verifyAudit } from '#ops/access/audit.ts';
+
+// Logs and usage
 export { findDebugInstance, findRunningInstances } from '#ops/apps/debug.ts';
-export { pushImage } from '#ops/images/push.ts';
 export { readFailedOutput, readLastOutput } from '#ops/explain/last-output.ts';
 export { disableLogForwarding, enableLogForwarding, logForwardingStatus } from '#ops/logs/forwarding.ts';
 export { readLogs } from '#ops/logs/read.ts';
-export { findTunnelDestination } from '#ops/network/tunnels.ts';
 export { listUsage, usageHistory, watchUsage } from '#ops/explain/usage.ts';
-export { deleteVolume } from '#ops/volumes/delete.ts';
-export { listVolumes, showVolume } from '#ops/volumes/read.ts';
+
+// Status and alerts
+export { followEvents, listEvents, listPastProblems } from '#ops/explain/events.ts';
+export { diagnoseCluster } from '#ops/explain/doctor/diagnose.ts';
+export { clusterStatus, listProblems } from '#ops/explain/status.ts';
+export { explainSubject } from '#ops/explain/why.ts';
+export { addAlertChannel, deleteAlertChannel, listAlertChannels, testAlertChannel } from '#ops/explain/alerts.ts';
+export { listSinglePoints } from './explain/doctor/single-points.ts';

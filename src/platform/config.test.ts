@@ -16,7 +16,7 @@ const schema: ConfigSchema = {
     log: logSection,
     health: healthSection('127.0.0.1:9101'),
     listen: listenAddress,
-    choice: { anyOf: [{ const: 'a' }, { type: 'string', pattern: '^b' }], description: 'a or b' },
+    choice: { anyOf: [{ const: 'a' }, { type: 'string', pattern: '^b' }], title: 'a or b' },
   },
 };
 const validate = new Ajv2020({ allErrors: true, useDefaults: true, allowUnionTypes: true, verbose: true }).compile(schema);

@@ -8,7 +8,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 
 /**
- * JSON Schema of an object that lists all its keys. A `pattern` or `anyOf` needs a `description`, which errors show as the expected value.
+ * JSON Schema of an object that lists all its keys. A `pattern` or `anyOf` needs a `title`, which errors show as the expected value.
  */
 export interface ConfigSchema {
   type: 'object';
@@ -25,8 +25,13 @@ const label = {
   type: 'string',
   pattern: '^[a-z0-9]([a-z0-9-]*[a-z0-9])?$',
   maxLength: 63,
-  description: 'lower-case letters, digits and inner dashes, such as credit-1',
+  title: 'lower-case letters, digits and inner dashes, such as credit-1',
 } as const;
+
+/** Adds to a setting or a table its text in docs/reference/settings.md. The text is Markdown, with links from the top of the repository. */
+export function described<const S extends object>(schema: S, description: string) {
+  return { ...schema, description };
+}
 
 /** Returns the schema of a table with exactly these keys. Without `required`, the table is empty by default. */
 export function section<const P extends Record<string, object>>(properties: P, required?: readonly string[]) {
@@ -34,20 +39,31 @@ export function section<const P extends Record<string, object>>(properties: P, r
 }
 
 /** The keys of `[cluster]` with the credentials for the store. */
-export const credentialKeys = { ca_file: text, cert_file: text, key_file: text, username: text, password_file: text } as const;
+export const credentialKeys = {
+  ca_file: described(text, "CA certificate of a store that has [another CA](docs/guides/store.md). Default: the cluster's CA."),
+  cert_file: described(text, "Client certificate for such a store. Default: the daemon's own certificate."),
+  key_file: described(text, 'Private key of `cert_file`.'),
+  username: described(text, 'User name, for a store with passwords.'),
+  password_file: described(text, 'File with the password of `username`.'),
+} as const;
 
 /** `[cluster]`: how to reach the store. */
 export const clusterSection = {
   type: 'object',
+  description: 'Names the cluster, and says how to reach its store, which is the database of all records.',
   additionalProperties: false,
   required: ['cluster_id', 'endpoints'],
   properties: {
-    cluster_id: label,
-    environment: { enum: ['dev', 'stg', 'prod', 'test'] },
+    cluster_id: described(label, 'Name of the cluster.'),
+    environment: described(
+      { enum: ['dev', 'stg', 'prod', 'test'] },
+      "The environment that you expect. The cluster's own setting applies. If the two differ, the node reports a condition.",
+    ),
     endpoints: {
       type: 'array',
+      description: 'URLs of the store, either all `http` or all `https`.',
       minItems: 1,
-      items: { type: 'string', pattern: '^https?://[^/]+:[0-9]{1,5}$', description: 'http://HOST:PORT or https://HOST:PORT' },
+      items: { type: 'string', pattern: '^https?://[^/]+:[0-9]{1,5}$', title: 'http://HOST:PORT or https://HOST:PORT' },
     },
     ...credentialKeys,
   },
@@ -66,10 +82,13 @@ export interface ClusterSection {
 }
 
 /** `[log]`. */
-export const logSection = section({
-  level: { enum: ['debug', 'info', 'warn', 'error'], default: 'info' },
-  format: { enum: ['json', 'pretty'], default: 'json' },
-});
+export const logSection = described(
+  section({
+    level: described({ enum: ['debug', 'info', 'warn', 'error'], default: 'info' }, 'The lowest level that is logged.'),
+    format: described({ enum: ['json', 'pretty'], default: 'json' }, 'One JSON object on each line, or text for reading in a terminal.'),
+  }),
+  "Configures the daemon's own log. It does not affect the logs of apps.",
+);
 
 /** `[log]` of a configuration file, with its defaults filled in. */
 export interface LogSection {
@@ -80,12 +99,19 @@ export interface LogSection {
 export const listenAddress = {
   type: 'string',
   pattern: '^(\\[[0-9a-fA-F:.]+\\]|[^:\\[\\]]*):[0-9]{1,5}$',
-  description: 'HOST:PORT, [IPV6]:PORT or :PORT',
+  title: 'HOST:PORT, [IPV6]:PORT or :PORT',
 } as const;
 
 /** `[health]`: the address of /healthz, /readyz and /metrics. */
 export function healthSection(listen: string) {
-  return section({ listen: { ...listenAddress, default: listen } });
+  const address = described(
+    { ...listenAddress, default: listen },
+    'Listen address. If the port is in use, the daemon logs a warning, works without these endpoints, and keeps trying.',
+  );
+  return described(
+    section({ listen: address }),
+    'The daemon serves the health checks `/healthz` and `/readyz`, and its [metrics](docs/reference/metrics.md) at `/metrics`.',
+  );
 }
 
 /** `[health]` of a configuration file. `listen`: `host:port` of /healthz, /readyz and /metrics. */
@@ -159,7 +185,7 @@ function pathOf(pointer: string): string {
 function describe(error: ErrorObject): string {
   const path = `$${pathOf(error.instancePath)}`;
   const params = error.params as Record<string, unknown>;
-  const parentSchema = (error.parentSchema ?? {}) as { properties?: object; description?: string };
+  const parentSchema = (error.parentSchema ?? {}) as { properties?: object; title?: string };
   if (error.keyword === 'additionalProperties') {
     const key = String(params['additionalProperty']);
     const known = Object.keys(parentSchema.properties ?? {});
@@ -169,7 +195,7 @@ function describe(error: ErrorObject): string {
   if (error.keyword === 'required') return `${path}.${String(params['missingProperty'])}: missing`;
   const found = JSON.stringify(error.data)?.slice(0, 80) ?? 'nothing';
   if (error.keyword === 'enum') return `${path}: found ${found}, allowed: ${(params['allowedValues'] as unknown[]).join(', ')}`;
-  const { description } = parentSchema;
-  if (description !== undefined && ['pattern', 'anyOf'].includes(error.keyword)) return `${path}: found ${found}, expected ${description}`;
+  const { title } = parentSchema;
+  if (title !== undefined && ['pattern', 'anyOf'].includes(error.keyword)) return `${path}: found ${found}, expected ${title}`;
   return `${path}: found ${found}, ${error.message ?? error.keyword}`;
 }

@@ -13,7 +13,7 @@ import { dockerClient } from './client.ts';
 import { usedApi } from '#agent/drivers/docker/testing/used-api.ts';
 import { familyOf } from '#agent/drivers/docker/api/errors.ts';
 
-const page = readFileSync(join(import.meta.dirname, '../../../docs/reference/settings.md'), 'utf8');
+const page = readFileSync(join(import.meta.dirname, '../../../docs/guides/docker-socket-proxy.md'), 'utf8');
 
 /** A request of each family, and its methods that change something. */
 const requests = {
@@ -35,12 +35,12 @@ const requests = {
   VOLUMES: '/volumes/a1',
 };
 
-test('docs/reference/settings.md lists the families of the Docker API that the agent uses, with their methods', () => {
+test('docs/guides/docker-socket-proxy.md lists the families of the Docker API that the agent uses, with their methods', () => {
   const rows = [...page.matchAll(/^\| ([A-Z]+) \| ([A-Z, ]+) \|/gm)].map(([, family = '', methods = '']) => [family, methods.split(', ')]);
-  assert.deepEqual(Object.fromEntries(rows), usedApi, 'correct the table in docs/reference/settings.md, or usedApi');
+  assert.deepEqual(Object.fromEntries(rows), usedApi, 'correct the table in docs/guides/docker-socket-proxy.md, or usedApi');
 });
 
-test('the proxy in docs/reference/settings.md allows these families and no others', () => {
+test('the proxy in docs/guides/docker-socket-proxy.md allows these families and no others', () => {
   for (const method of ['GET', 'POST', 'PUT', 'DELETE']) {
     const [, pattern = ''] = new RegExp(`'-allow${method}=(.+)'`).exec(page) ?? [];
     const allowed = Object.entries(requests).filter(([, path]) => new RegExp(`^${pattern}$`).test(`/v1.41${path}`));
@@ -48,7 +48,7 @@ test('the proxy in docs/reference/settings.md allows these families and no other
     assert.deepEqual(
       allowed.map(([family]) => family),
       used,
-      `correct -allow${method} in docs/reference/settings.md`,
+      `correct -allow${method} in docs/guides/docker-socket-proxy.md`,
     );
   }
   const [, variables = ''] = /docker-socket-proxy\) needs `(.+?)`/.exec(page) ?? [];

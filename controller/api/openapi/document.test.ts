@@ -96,7 +96,7 @@ test('a client that a foreign tool generates from the document deploys a stack',
 
   const files = { '/shop/compose.yaml': { kind: 'file', text: 'services: { web: { image: "web:1" } }' } };
   const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
-  const stacks = client.JobsAndStacksService;
+  const stacks = client.StacksService;
   const [written] = await stacks.deployStack({ requestBody: { stack: 'shop', bundle }, idempotencyKey: crypto.randomUUID() });
   assert.deepEqual([written.id, written.action], ['shop-web', 'created']);
   assert.ok((await api.store.get(keyOf('demo', 'service', 'shop-web'))).kv);

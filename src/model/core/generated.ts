@@ -1,7 +1,7 @@
 // Generated from schemas/ by `make generate`. Do not edit.
 
 /**
- * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+ * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "dns_label".
@@ -68,7 +68,7 @@ export type Ip = string;
  */
 export type Port = number;
 /**
- * An instance is in the first subset whose check passes. The name of the service leads only to the first subset, `SERVICE.NUMBER.mesh` to the instance of a slot, and only the service itself reaches its `extra_ports`.
+ * Groups of instances, such as the primary and the standbys of a database. An instance is in the first subset whose check passes. The name of the service leads only to the first subset, and `SERVICE.NUMBER.mesh` to the instance of a slot. Only the service itself reaches its `extra_ports`.
  *
  * @minItems 1
  * @maxItems 4
@@ -115,7 +115,7 @@ export type Sha256 = string;
  */
 export type SubsetName = string;
 /**
- * The environment of the cluster; it chooses the mesh defaults.
+ * The environment of the cluster. It decides whether calls between services use mTLS by default.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "environment".
@@ -342,7 +342,10 @@ export type CaddyFeature = 'stream_close_delay' | 'proxy_protocol' | 'trusted_pr
  * Items: One pool. Without sizes, its mount is missing.
  */
 export type Pools = {
-  name: DnsLabel;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  name: string;
   /**
    * Size of its file system.
    */
@@ -436,7 +439,7 @@ export type OldContainers = {
   id: string;
   name: ContainerName;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   service?: string;
   /**
@@ -474,7 +477,7 @@ export type OldContainers1 = {
   id: string;
   name: ContainerName;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   service?: string;
   /**
@@ -600,7 +603,7 @@ export interface AlertChannel {
    */
   format: 'json' | 'slack' | 'ntfy' | 'email';
   /**
-   * Host of its URL, for people.
+   * Host of its URL, for users.
    */
   host: string;
   /**
@@ -771,7 +774,7 @@ export interface AlertState {
  */
 export interface ApiRequest {
   /**
-   * Hash of the person's name and roles.
+   * Hash of the user's name and roles.
    */
   person_sha256: string;
   /**
@@ -804,7 +807,7 @@ export interface Archive {
    */
   slot: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   stack?: string;
   repository: RepositoryPath;
@@ -858,7 +861,7 @@ export interface Archive {
    */
   active_since?: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   last_order?: string;
   /**
@@ -988,7 +991,7 @@ export interface Assignment {
   service: DnsLabel;
   node_id: NodeId;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   stack?: string;
   /**
@@ -1138,19 +1141,19 @@ export interface Copies {
  */
 export interface Run {
   /**
-   * How to run the instance.
+   * How the app runs: as a container (`docker`), as a process of the machine (`process`), or as a WebAssembly module (`wasi`).
    */
   driver?: 'docker' | 'process' | 'wasi';
   /**
-   * Image reference, or the id that `photoncloud-ctl image push` prints; driver docker only.
+   * The container image, such as `nginx:1.27`, or the id that `photoncloud-ctl image push` prints. Only for the driver `docker`.
    */
   image?: string;
   /**
-   * `stack deploy` and `stack pull` write it: `image`, with `@` and the digest that runs. Ignored if it names another image. `rollout restart` removes it.
+   * The `image` with `@` and the digest that runs. `stack deploy` and `stack pull` write it, and `rollout restart` removes it. It is ignored if it names another image.
    */
   pinned_image?: string;
   /**
-   * Runs `image` with additions, which a node builds once. Not for a service with host access.
+   * Adds packages or files to `image`. A node builds the result once. Not for a service with host access.
    */
   build?: {
     /**
@@ -1159,7 +1162,7 @@ export interface Run {
     script: string;
   };
   /**
-   * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments; for driver wasi, the path of the module on the node.
+   * Overrides the entrypoint of the image, and `[""]` removes it. For a process: the program and its first arguments. For the driver `wasi`: the path of the module on the node.
    *
    * @minItems 1
    * @maxItems 64
@@ -1174,7 +1177,7 @@ export interface Run {
    */
   unit?: string;
   /**
-   * Arguments after the command.
+   * Arguments after the command or the entrypoint, like `command` in a compose file.
    *
    * @maxItems 256
    */
@@ -1194,11 +1197,11 @@ export interface Run {
    */
   unset_env?: string[];
   /**
-   * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
+   * Absolute path of a file on the node with environment variables, as `KEY=VALUE` lines. It must have the mode 0600, and needs a grant. A change of its content starts no rollout.
    */
   env_file?: string;
   /**
-   * Secrets that the app gets.
+   * Secrets that the app gets, as files or as environment variables.
    *
    * @maxItems 64
    */
@@ -1208,7 +1211,7 @@ export interface Run {
    */
   user?: string;
   /**
-   * Volumes. Data in a writable local volume binds its slot to the node, and services with the same volume run there too: see Volume.
+   * Named volumes and bind mounts. An instance with data in a writable local volume stays on its node, and services with the same volume run there too.
    *
    * @maxItems 32
    *
@@ -1216,7 +1219,7 @@ export interface Run {
    */
   volumes?: {
     /**
-     * The name of a volume, or an absolute path on the node. A path needs a grant.
+     * The name of a volume, or an absolute path on the node for a bind mount. A bind mount needs a grant.
      */
     source: string;
     /**
@@ -1228,11 +1231,11 @@ export interface Run {
      */
     read_only?: boolean;
     /**
-     * Whether each node has data of its own there. false: all nodes see the same data, for example on a network file system, so that it binds no instance to a node.
+     * Whether each node has its own data there. Set `false` if all nodes see the same data, as on NFS. The volume then ties no instance to a node.
      */
     local?: boolean;
     /**
-     * The named volume exists on the node, and the cluster did not create it. Needs a grant.
+     * Whether the named volume already exists on the node, and was not created by the cluster. Needs a grant.
      */
     external?: boolean;
     /**
@@ -1248,7 +1251,7 @@ export interface Run {
      */
     file?: boolean;
     /**
-     * Each slot has a named volume of its own: slot 0 has `source`, slot 1 `source.slot-1`, and so on.
+     * Gives each replica a named volume of its own: slot 0 has `source`, slot 1 has `source.slot-1`, and so on.
      */
     per_slot?: boolean;
     /**
@@ -1256,7 +1259,7 @@ export interface Run {
      */
     replicated?: boolean;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     pool?: string;
     /**
@@ -1273,7 +1276,7 @@ export interface Run {
     content?: string;
   }[];
   /**
-   * Keeps each `VOLUME` of the image that has no mount, in a volume of the slot whose name begins with this text and `.at.`. It binds the slot to its node once the app has written to it.
+   * Keeps the data of each `VOLUME` that the image declares and that has no mount. The value is a prefix: the names of these volumes begin with it and `.at.`. Once the app has written to one, the replica stays on its node.
    */
   image_volumes?: string;
   /**
@@ -1285,11 +1288,11 @@ export interface Run {
    */
   volume_paths?: string[];
   /**
-   * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
+   * A fixed port on the node's `app_addr` for the main port. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
    */
   host_port?: number;
   /**
-   * Ports of the machine that lead to the container, past the sidecar and all policies. The app sees the address of each client.
+   * Published ports, like `ports` in a compose file. They lead from the machine directly to the container, so no network policy applies. The app sees the address of each client.
    *
    * @maxItems 1024
    */
@@ -1337,11 +1340,11 @@ export interface Run {
     privileged?: boolean;
   }[];
   /**
-   * When the agent restarts a container that exits by itself; absent: always. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
+   * When the agent restarts a container that exits by itself. Default: always. An instance that is not restarted is `completed` after exit code 0, and `unhealthy` after another one.
    */
   restart_policy?: 'always' | 'on-failure' | 'never';
   /**
-   * Relaxes or tightens the default sandbox (driver docker).
+   * Relaxes or tightens the isolation of the container. Only for the driver `docker`.
    */
   sandbox?: {
     /**
@@ -1438,7 +1441,7 @@ export interface Run {
    */
   ipv6?: boolean;
   /**
-   * Whether the container reaches only services and its own machine, and resolves no other names. It starts only on a node with a packet filter. Default: false.
+   * Whether the container reaches only services and its own machine, and resolves no other names. It starts only on a node whose agent manages the firewall. Default: false.
    */
   internal?: boolean;
   /**
@@ -1475,7 +1478,7 @@ export interface Run {
    */
   shm_bytes?: number;
   /**
-   * Limits of each process.
+   * Resource limits (ulimits) of each process, such as the number of open files.
    *
    * @maxItems 12
    *
@@ -1514,7 +1517,7 @@ export interface Run {
     [k: string]: string;
   };
   /**
-   * Run a small init process before the app, which passes signals on and removes ended child processes.
+   * Runs a small init process before the app, which forwards signals and reaps zombie processes.
    */
   init?: boolean;
   /**
@@ -1575,7 +1578,7 @@ export interface Run {
    */
   privileged?: boolean;
   /**
-   * `host`: the container uses the machine's network instead of its service's bridge; that needs a grant. `none`: it has only its own loopback address; that needs `mesh_mode: none`, and no ports.
+   * With `host`, the container uses the host network, which needs a grant. With `none`, it has only its own loopback address, which needs `mesh_mode: none` and no ports. Default: a bridge network of the service.
    */
   network?: 'host' | 'none';
   /**
@@ -1586,7 +1589,10 @@ export interface Run {
    * The container runs in namespaces of a container of another service of its stack, on the node of that service's first instance. If one of the two services has a grant, both need one.
    */
   join?: {
-    service: DnsLabel;
+    /**
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     */
+    service: string;
     /**
      * It has the addresses, the names and the identity of that service. Needs `mesh_mode: none`, and no ports.
      */
@@ -1640,7 +1646,7 @@ export interface Run {
    */
   tty?: boolean;
   /**
-   * Keeps the standard input open, so that an app that reads it waits instead of ending.
+   * Keeps the standard input open, so that an app that reads it waits instead of exiting.
    */
   stdin_open?: boolean;
   /**
@@ -1676,7 +1682,7 @@ export interface Run {
  */
 export interface SecretUse {
   /**
-   * A secret of the service's stack; without a stack, a secret without one.
+   * Name of a secret in the service's stack. A service without a stack uses the secrets that belong to no stack.
    */
   name: string;
   /**
@@ -1684,11 +1690,11 @@ export interface SecretUse {
    */
   version?: string;
   /**
-   * The variable that gets the value. Without it, the secret is a file.
+   * The environment variable that gets the value. Without it, the secret is a file.
    */
   env?: string;
   /**
-   * `stack deploy` writes it: the variables that the app gets from this secret, each with a keyed fingerprint of its value.
+   * The environment variables that the app gets from this secret, each with a keyed fingerprint of its value. `stack deploy` writes it.
    */
   variables?: {
     [k: string]: string;
@@ -1710,7 +1716,7 @@ export interface SecretUse {
    */
   gid?: number;
   /**
-   * What a new version does. `restart`: a rollout replaces the instances. `signal`: the file changes, and the app gets `signal`. `none`: the file changes; a variable changes in new instances.
+   * What a new version of the secret does. `restart`: a rollout replaces the instances. `signal`: the file changes, and the app gets `signal`. `none`: the file changes, but an environment variable changes only in new instances.
    */
   on_change?: 'restart' | 'signal' | 'none';
   /**
@@ -1743,14 +1749,14 @@ export interface Publication {
   protocol?: 'tcp' | 'udp';
 }
 /**
- * Resources: of an instance its limits, which placement reserves; of a node its capacity.
+ * CPU and memory. For a service: the limits of each instance, which are also reserved on its node. For a node: its capacity.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "resources".
  */
 export interface Resources {
   /**
-   * CPU in thousandths of a core.
+   * CPU in thousandths of a core: 500 is half a core.
    */
   cpu_millicores?: number;
   /**
@@ -1759,18 +1765,18 @@ export interface Resources {
   memory_bytes?: number;
 }
 /**
- * How to probe readiness.
+ * The health check. An instance gets requests only while it passes.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "health".
  */
 export interface Health {
   /**
-   * Kind of check. `http`, `tcp` and `grpc` probe the app from outside; the default is that of the protocol. A grpc probe needs the service grpc.health.v1 in the app: without it, set tcp. `command` runs in the container, or as the user of the process. `image` is the HEALTHCHECK of the image, or a tcp probe if it has none.
+   * The kind of check. `http`, `tcp` and `grpc` probe the app from outside, and the default is that of the protocol. `grpc` needs the service grpc.health.v1 in the app: without it, set `tcp`. `command` runs in the container, or as the user of the process. `image` is the `HEALTHCHECK` of the image, or `tcp` if it has none.
    */
   type?: 'http' | 'tcp' | 'grpc' | 'none' | 'command' | 'image';
   /**
-   * Program and arguments of type command; exit code 0 passes. For a shell: [/bin/sh, -c, SCRIPT]. A changed command, or changed times of it, replaces the instances.
+   * For the type `command`: the program and its arguments. Exit code 0 passes. For a shell, write `[/bin/sh, -c, SCRIPT]`. A change of the command or of its times replaces the instances.
    *
    * @minItems 1
    * @maxItems 64
@@ -1789,15 +1795,15 @@ export interface Health {
    */
   interval_s?: number;
   /**
-   * Seconds until a probe fails. Default for a command: 30.
+   * Timeout of a probe, in seconds. Default for a command: 30.
    */
   timeout_s?: number;
   /**
-   * Consecutive passes until ready.
+   * Number of consecutive passes until the instance is ready.
    */
   healthy_after?: number;
   /**
-   * Consecutive failures until unhealthy.
+   * Number of consecutive failures until the instance is unhealthy.
    */
   unhealthy_after?: number;
   /**
@@ -1809,7 +1815,7 @@ export interface Health {
    */
   start_interval_s?: number;
   /**
-   * Seconds unhealthy until the instance is restarted; absent: never. Counts from the last time it was ready, or from the end of its start period.
+   * Seconds that an instance may be unhealthy until it is restarted. Default: never. They count from the last time it was ready, or from the end of its start period.
    */
   restart_after_s?: number;
 }
@@ -1904,7 +1910,7 @@ export interface BackupCommands {
   after?: BackupCommand;
 }
 /**
- * Call to the app before an instance stops, after its connections have drained.
+ * An HTTP request to the app before an instance stops, after its connections have drained.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "pre_stop".
@@ -1915,7 +1921,7 @@ export interface PreStop {
    */
   path: string;
   /**
-   * Deadline of the call in seconds; the instance stops in any case.
+   * Timeout of the request, in seconds. The instance stops in any case.
    */
   timeout_s?: number;
 }
@@ -1945,7 +1951,7 @@ export interface AuditHead {
    */
   writer: string;
   /**
-   * Program and host, for people.
+   * Program and host, for users.
    */
   name: string;
   /**
@@ -2152,7 +2158,7 @@ export interface Backup {
    */
   slot: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   stack?: string;
   /**
@@ -2430,7 +2436,7 @@ export interface CallTarget {
      */
     mesh_mode?: 'agent' | 'none';
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     stack?: string;
     traffic?: Traffic;
@@ -2475,18 +2481,18 @@ export interface ExtraPort {
   host_port?: number;
 }
 /**
- * How other services call this one through the mesh.
+ * Timeouts, retries and limits for the calls that other services make to this one through the mesh.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "traffic".
  */
 export interface Traffic {
   /**
-   * Milliseconds until the response must begin, over all attempts. gRPC has its own deadlines.
+   * Timeout until the response must begin, in milliseconds, over all attempts. gRPC has its own deadlines.
    */
   timeout_ms?: number;
   /**
-   * The same for one attempt. Default: timeout_ms.
+   * Timeout of one attempt, in milliseconds. Default: `timeout_ms`.
    */
   try_timeout_ms?: number;
   /**
@@ -2599,7 +2605,7 @@ export interface CertificateBinding {
 export interface ClientCertificate {
   fingerprint_sha256: Sha256;
   /**
-   * The person, as in the audit.
+   * The user, as in the audit log.
    */
   user: string;
   /**
@@ -2618,7 +2624,10 @@ export interface ClientCertificate {
  * via the `definition` "ClusterMeta".
  */
 export interface ClusterMeta {
-  cluster_id: DnsLabel;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  cluster_id: string;
   environment: Environment;
   /**
    * When the cluster was created.
@@ -2718,7 +2727,7 @@ export interface ClusterMeta {
      */
     host: string;
     /**
-     * Of the secret.
+     * The version of that secret.
      */
     version: string;
     /**
@@ -2727,11 +2736,11 @@ export interface ClusterMeta {
     since: string;
   };
   /**
-   * Timings of the cluster.
+   * How fast the cluster reacts to a lost or unfit node, and how long it keeps events.
    */
   timings?: {
     /**
-     * Duration of an agent's lease, seconds.
+     * Duration of an agent's lease, in seconds. An agent that cannot reach the store for so long loses it.
      */
     lease_s?: number;
     /**
@@ -2786,15 +2795,15 @@ export interface Acme {
   roots_pem?: string;
 }
 /**
- * Backups of all services with data. Commands belong to a service.
+ * The default backup settings of all services with data. Commands, such as `dump`, can be set only for a service.
  */
 export interface BackupSettings {
   /**
-   * Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
+   * Whether backups run on the schedule. Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
    */
   enabled?: boolean;
   /**
-   * When, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
+   * A cron expression, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
    */
   schedule?: string;
   /**
@@ -2802,31 +2811,31 @@ export interface BackupSettings {
    */
   time_zone?: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   target?: string;
   /**
-   * Which backups stay, besides the newest, the last readable and the last verified one, and the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
+   * The retention: which backups are kept. The newest, the last readable and the last verified one always are, and so is the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
    */
   keep?: {
     /**
-     * The newest backups.
+     * Number of newest backups that are kept.
      */
     last?: number;
     /**
-     * The newest backup of so many hours.
+     * Number of hours of which the newest backup is kept.
      */
     hourly?: number;
     /**
-     * The same for days.
+     * Number of days of which the newest backup is kept.
      */
     daily?: number;
     /**
-     * The same for weeks.
+     * Number of weeks of which the newest backup is kept.
      */
     weekly?: number;
     /**
-     * The same for months.
+     * Number of months of which the newest backup is kept.
      */
     monthly?: number;
   };
@@ -2839,7 +2848,7 @@ export interface BackupSettings {
    */
   point_in_time?: boolean;
   /**
-   * Stop all users of the volumes for the last pass of a backup.
+   * Whether all services that use the volumes stop for the last pass of a backup.
    */
   stop?: boolean;
   dump?: BackupCommand1;
@@ -2888,11 +2897,11 @@ export interface ContainerRange {
  */
 export interface Controller {
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   controller_id: string;
   /**
-   * Host and process, for people.
+   * Host and process, for users.
    */
   name?: string;
   /**
@@ -2987,7 +2996,7 @@ export interface Controller {
      */
     copied?: {
       /**
-       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
        */
       target?: string;
     };
@@ -3030,7 +3039,7 @@ export interface Credential {
    */
   id: string;
   /**
-   * The user or pipeline, as in the audit.
+   * The user or pipeline, as in the audit log.
    */
   user: string;
   /**
@@ -3046,7 +3055,7 @@ export interface Credential {
      */
     role: 'viewer' | 'deployer' | 'operator' | 'admin';
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     stack?: string;
   }[];
@@ -3059,7 +3068,7 @@ export interface Credential {
    */
   sources: string[];
   /**
-   * The person's groups at the OIDC provider that gave the roles.
+   * The user's groups at the OIDC provider that gave the roles.
    *
    * @maxItems 256
    *
@@ -3194,11 +3203,11 @@ export interface Credential {
  */
 export interface DatabaseChange {
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   service: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   stack?: string;
   /**
@@ -3231,11 +3240,11 @@ export interface DatabaseChange {
      */
     databases: {
       /**
-       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
        */
       name: string;
       /**
-       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
        */
       stack?: string;
       /**
@@ -3256,7 +3265,7 @@ export interface DatabaseChange {
      */
     done: number;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     written_to?: string;
     /**
@@ -3273,11 +3282,11 @@ export interface DatabaseChange {
      */
     at: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     move_id?: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     from?: string;
     /**
@@ -3338,7 +3347,7 @@ export interface Event {
    */
   id: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   service?: string;
   /**
@@ -3378,14 +3387,17 @@ export interface Event {
  * via the `definition` "Grant".
  */
 export interface Grant {
-  service: DnsLabel;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  service: string;
   access: HostAccess;
   /**
    * A SHA-256 in lower-case hex.
    */
   spec_sha256?: string;
   /**
-   * The image that runs under this digest: `NAME@sha256:…`, or the tag if its registry did not answer. If it is absent, the controller adds the registry's answer.
+   * The image that runs under this digest: `NAME@sha256:…`, or the tag if its registry did not respond. If it is absent, the controller adds the registry's response.
    */
   image?: string;
   /**
@@ -3609,7 +3621,7 @@ export interface IngressTable {
      */
     basic_auth?: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     stack?: string;
     forward_auth?: RouteForwardAuth;
@@ -3617,14 +3629,14 @@ export interface IngressTable {
     sticky?: RouteSticky;
     unavailable_page?: RoutePage;
     /**
-     * host:port of the local mesh agent for `forward_auth`. Without it, a route with `forward_auth` answers 503.
+     * host:port of the local mesh agent for `forward_auth`. Without it, a route with `forward_auth` responds with 503.
      */
     auth_addr?: string;
   }[];
   proxies?: IngressProxies;
 }
 /**
- * Answer with a redirect; the app gets no request.
+ * Respond with a redirect. The app gets no request.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "route_redirect".
@@ -3682,14 +3694,14 @@ export interface RouteHsts {
   preload?: boolean;
 }
 /**
- * Ask another service about each request. With a status 2xx the request passes; any other response goes to the client.
+ * Ask another service, such as a single sign-on proxy, about each request. If it responds with a status 2xx, the request passes. Any other response goes to the client.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "route_forward_auth".
  */
 export interface RouteForwardAuth {
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   service: string;
   /**
@@ -3725,7 +3737,7 @@ export interface InstanceReport {
    */
   reported_at: string;
   /**
-   * Why it is in this state, for people: code, then sentence.
+   * Why it is in this state, for users: code, then sentence.
    */
   reason?: string;
   /**
@@ -3865,7 +3877,10 @@ export interface JobOutput {
  * via the `definition` "JobRun".
  */
 export interface JobRun {
-  service: DnsLabel;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  service: string;
   run_id: RunId;
   /**
    * What started the run.
@@ -3880,7 +3895,7 @@ export interface JobRun {
    */
   created_at: string;
   /**
-   * State that the operator wants.
+   * The state that the operator requests. `job stop` sets it.
    */
   desired?: 'running' | 'stopped';
   /**
@@ -3933,7 +3948,7 @@ export interface JobRun {
      */
     attempts: number;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     instance_id?: string;
     /**
@@ -3945,7 +3960,7 @@ export interface JobRun {
      */
     exit_code?: number;
     /**
-     * Why its last attempt failed, for people: code, then sentence.
+     * Why its last attempt failed, for users: code, then sentence.
      */
     reason?: string;
     /**
@@ -4076,7 +4091,7 @@ export interface Liveness {
    */
   boot_id: string;
   /**
-   * Address of the machine, for people.
+   * Address of the machine, for users.
    */
   address?: string;
   /**
@@ -4145,7 +4160,7 @@ export interface MasterKeys {
 export interface Move {
   service: DnsLabel;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   move_id: string;
   /**
@@ -4270,7 +4285,7 @@ export interface Move {
        */
       sources: string[];
       /**
-       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
        */
       target: string;
       /**
@@ -4335,7 +4350,7 @@ export interface Move {
  */
 export interface MoveOptions {
   /**
-   * Also move directories of the machine, and volumes that the cluster did not create.
+   * Also move bind mounts, and volumes that the cluster did not create.
    */
   with_paths?: boolean;
   /**
@@ -4365,10 +4380,16 @@ export interface SavedSnapshot {
  * via the `definition` "MTLSPolicy".
  */
 export interface MTLSPolicy {
-  policy_id: DnsLabel;
-  environment: Environment;
   /**
-   * The calling service, or `*` for all. `ingress` makes the calls to `routes`, and `port-forward` those of people.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  policy_id: string;
+  /**
+   * The environment of the cluster. It decides whether calls between services use mTLS by default.
+   */
+  environment: 'dev' | 'stg' | 'prod' | 'test';
+  /**
+   * The calling service, or `*` for all. `ingress` makes the calls to `routes`, and `port-forward` those of users.
    */
   source_service: string;
   /**
@@ -4388,7 +4409,7 @@ export interface MTLSPolicy {
    */
   access?: 'allow' | 'deny';
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   stack?: string;
   /**
@@ -4465,7 +4486,7 @@ export interface NodeReport {
    */
   trusted_cas?: string[];
   /**
-   * Ids of the images that people have pushed to the node.
+   * Ids of the images that users have pushed to the node.
    *
    * @maxItems 256
    *
@@ -4494,11 +4515,11 @@ export interface NodeReport {
   conditions?: Condition[];
 }
 /**
- * Resources: of an instance its limits, which placement reserves; of a node its capacity.
+ * CPU and memory. For a service: the limits of each instance, which are also reserved on its node. For a node: its capacity.
  */
 export interface Resources1 {
   /**
-   * CPU in thousandths of a core.
+   * CPU in thousandths of a core: 500 is half a core.
    */
   cpu_millicores?: number;
   /**
@@ -4543,7 +4564,7 @@ export interface NodePolicy {
    */
   low_ports?: boolean;
   /**
-   * Whether people may read the output of apps through the agent.
+   * Whether users may read the output of apps through the agent.
    */
   logs?: boolean;
   /**
@@ -4555,23 +4576,23 @@ export interface NodePolicy {
    */
   local_calls?: boolean;
   /**
-   * Whether people may connect to apps through the agent.
+   * Whether users may connect to apps through the agent.
    */
   tunnel?: boolean;
   /**
-   * Whether people may read the usage of the node and its instances through the agent.
+   * Whether users may read the usage of the node and its instances through the agent.
    */
   usage?: boolean;
   /**
-   * Whether people may open terminals beside apps through the agent. `exec` and `cp` need it too.
+   * Whether users may open terminals beside apps through the agent. `exec` and `cp` need it too.
    */
   debug?: boolean;
   /**
-   * Whether people may run commands in the containers of apps through the agent.
+   * Whether users may run commands in the containers of apps through the agent.
    */
   exec?: boolean;
   /**
-   * Whether people may delete volumes, and send files for new ones, through the agent.
+   * Whether users may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
   /**
@@ -4727,13 +4748,13 @@ export interface Node {
    */
   hostname?: string;
   /**
-   * Roles, for placement; `ingress` makes it serve routes.
+   * Roles by which services choose their nodes. `ingress` makes the node serve routes, and `builder` fetch repositories and build images.
    *
    * @maxItems 32
    */
   roles?: DnsLabel[];
   /**
-   * The controller's view.
+   * The state of the node, as the controller sees it.
    */
   state?: 'pending' | 'provisioning' | 'active' | 'failed' | 'draining';
   labels?: Labels;
@@ -4746,11 +4767,11 @@ export interface Node {
    */
   machine_id?: string;
   /**
-   * State that the operator wants.
+   * The state that the operator requests. `node cordon`, `node drain` and `node uncordon` set it.
    */
   intent?: 'active' | 'cordoned' | 'draining';
   /**
-   * A drain moves no data: instances with data stay.
+   * Whether a drain leaves instances with data on the node, instead of moving their data.
    */
   leave_data?: boolean;
   move_options?: MoveOptions1;
@@ -4800,8 +4821,14 @@ export interface Node {
    * Ports to allocate, including both ends; default 20000 to 29999.
    */
   port_range?: {
-    from: Port;
-    to: Port;
+    /**
+     * A TCP port.
+     */
+    from: number;
+    /**
+     * A TCP port.
+     */
+    to: number;
   };
   capacity?: Resources;
   arch?: Arch;
@@ -4878,7 +4905,7 @@ export interface Node {
  */
 export interface MoveOptions1 {
   /**
-   * Also move directories of the machine, and volumes that the cluster did not create.
+   * Also move bind mounts, and volumes that the cluster did not create.
    */
   with_paths?: boolean;
   /**
@@ -4927,7 +4954,7 @@ export interface NodePolicy1 {
    */
   low_ports?: boolean;
   /**
-   * Whether people may read the output of apps through the agent.
+   * Whether users may read the output of apps through the agent.
    */
   logs?: boolean;
   /**
@@ -4939,23 +4966,23 @@ export interface NodePolicy1 {
    */
   local_calls?: boolean;
   /**
-   * Whether people may connect to apps through the agent.
+   * Whether users may connect to apps through the agent.
    */
   tunnel?: boolean;
   /**
-   * Whether people may read the usage of the node and its instances through the agent.
+   * Whether users may read the usage of the node and its instances through the agent.
    */
   usage?: boolean;
   /**
-   * Whether people may open terminals beside apps through the agent. `exec` and `cp` need it too.
+   * Whether users may open terminals beside apps through the agent. `exec` and `cp` need it too.
    */
   debug?: boolean;
   /**
-   * Whether people may run commands in the containers of apps through the agent.
+   * Whether users may run commands in the containers of apps through the agent.
    */
   exec?: boolean;
   /**
-   * Whether people may delete volumes, and send files for new ones, through the agent.
+   * Whether users may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
   /**
@@ -4968,7 +4995,7 @@ export interface NodePolicy1 {
   git?: boolean;
 }
 /**
- * The OpenID Connect provider at which people log in: key `oidc`.
+ * The OpenID Connect provider at which users log in: key `oidc`.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "OidcSettings".
@@ -4991,11 +5018,11 @@ export interface OidcSettings {
    */
   scopes?: string[];
   /**
-   * The claim with a person's groups, in the ID token or in the user info.
+   * The claim with a user's groups, in the ID token or in the user info.
    */
   groups_claim?: string;
   /**
-   * The roles of groups. A person without one of these groups is refused.
+   * The roles of groups. A user without one of these groups is refused.
    *
    * @maxItems 256
    *
@@ -5011,7 +5038,7 @@ export interface OidcSettings {
      */
     role: 'viewer' | 'deployer' | 'operator' | 'admin';
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     stack?: string;
   }[];
@@ -5152,7 +5179,7 @@ export interface SavedSnapshot2 {
   content: BackupContent;
 }
 /**
- * A node or a person's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins or, after `network enable`, when a node reports its key, and deletes it with the node. `peer add` writes that of a device.
+ * A node or a user's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins or, after `network enable`, when a node reports its key, and deletes it with the node. `peer add` writes that of a device.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Peer".
@@ -5190,7 +5217,10 @@ export interface Peer {
  * via the `definition` "Quota".
  */
 export interface Quota {
-  stack: DnsLabel;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  stack: string;
   /**
    * CPU in thousandths of a core; absent: no limit.
    */
@@ -5246,11 +5276,11 @@ export interface Rebalance {
      */
     since?: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     instance_id?: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     move_id?: string;
     /**
@@ -5377,26 +5407,26 @@ export interface RunSpec {
   run: Run1;
 }
 /**
- * What to run, and how.
+ * What to run: the image or the program, with its environment variables, volumes and other options.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "run".
  */
 export interface Run1 {
   /**
-   * How to run the instance.
+   * How the app runs: as a container (`docker`), as a process of the machine (`process`), or as a WebAssembly module (`wasi`).
    */
   driver?: 'docker' | 'process' | 'wasi';
   /**
-   * Image reference, or the id that `photoncloud-ctl image push` prints; driver docker only.
+   * The container image, such as `nginx:1.27`, or the id that `photoncloud-ctl image push` prints. Only for the driver `docker`.
    */
   image?: string;
   /**
-   * `stack deploy` and `stack pull` write it: `image`, with `@` and the digest that runs. Ignored if it names another image. `rollout restart` removes it.
+   * The `image` with `@` and the digest that runs. `stack deploy` and `stack pull` write it, and `rollout restart` removes it. It is ignored if it names another image.
    */
   pinned_image?: string;
   /**
-   * Runs `image` with additions, which a node builds once. Not for a service with host access.
+   * Adds packages or files to `image`. A node builds the result once. Not for a service with host access.
    */
   build?: {
     /**
@@ -5405,7 +5435,7 @@ export interface Run1 {
     script: string;
   };
   /**
-   * Replaces the entrypoint of the image; `[""]` removes it. For a process, the program and its first arguments; for driver wasi, the path of the module on the node.
+   * Overrides the entrypoint of the image, and `[""]` removes it. For a process: the program and its first arguments. For the driver `wasi`: the path of the module on the node.
    *
    * @minItems 1
    * @maxItems 64
@@ -5420,7 +5450,7 @@ export interface Run1 {
    */
   unit?: string;
   /**
-   * Arguments after the command.
+   * Arguments after the command or the entrypoint, like `command` in a compose file.
    *
    * @maxItems 256
    */
@@ -5440,11 +5470,11 @@ export interface Run1 {
    */
   unset_env?: string[];
   /**
-   * Absolute path on the node of a file with KEY=VALUE lines, mode 0600. Needs a grant. Only the path is in the digest.
+   * Absolute path of a file on the node with environment variables, as `KEY=VALUE` lines. It must have the mode 0600, and needs a grant. A change of its content starts no rollout.
    */
   env_file?: string;
   /**
-   * Secrets that the app gets.
+   * Secrets that the app gets, as files or as environment variables.
    *
    * @maxItems 64
    */
@@ -5454,7 +5484,7 @@ export interface Run1 {
    */
   user?: string;
   /**
-   * Volumes. Data in a writable local volume binds its slot to the node, and services with the same volume run there too: see Volume.
+   * Named volumes and bind mounts. An instance with data in a writable local volume stays on its node, and services with the same volume run there too.
    *
    * @maxItems 32
    *
@@ -5462,7 +5492,7 @@ export interface Run1 {
    */
   volumes?: {
     /**
-     * The name of a volume, or an absolute path on the node. A path needs a grant.
+     * The name of a volume, or an absolute path on the node for a bind mount. A bind mount needs a grant.
      */
     source: string;
     /**
@@ -5474,11 +5504,11 @@ export interface Run1 {
      */
     read_only?: boolean;
     /**
-     * Whether each node has data of its own there. false: all nodes see the same data, for example on a network file system, so that it binds no instance to a node.
+     * Whether each node has its own data there. Set `false` if all nodes see the same data, as on NFS. The volume then ties no instance to a node.
      */
     local?: boolean;
     /**
-     * The named volume exists on the node, and the cluster did not create it. Needs a grant.
+     * Whether the named volume already exists on the node, and was not created by the cluster. Needs a grant.
      */
     external?: boolean;
     /**
@@ -5494,7 +5524,7 @@ export interface Run1 {
      */
     file?: boolean;
     /**
-     * Each slot has a named volume of its own: slot 0 has `source`, slot 1 `source.slot-1`, and so on.
+     * Gives each replica a named volume of its own: slot 0 has `source`, slot 1 has `source.slot-1`, and so on.
      */
     per_slot?: boolean;
     /**
@@ -5502,7 +5532,7 @@ export interface Run1 {
      */
     replicated?: boolean;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     pool?: string;
     /**
@@ -5519,7 +5549,7 @@ export interface Run1 {
     content?: string;
   }[];
   /**
-   * Keeps each `VOLUME` of the image that has no mount, in a volume of the slot whose name begins with this text and `.at.`. It binds the slot to its node once the app has written to it.
+   * Keeps the data of each `VOLUME` that the image declares and that has no mount. The value is a prefix: the names of these volumes begin with it and `.at.`. Once the app has written to one, the replica stays on its node.
    */
   image_volumes?: string;
   /**
@@ -5531,11 +5561,11 @@ export interface Run1 {
    */
   volume_paths?: string[];
   /**
-   * A fixed port on the node's app_addr. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
+   * A fixed port on the node's `app_addr` for the main port. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
    */
   host_port?: number;
   /**
-   * Ports of the machine that lead to the container, past the sidecar and all policies. The app sees the address of each client.
+   * Published ports, like `ports` in a compose file. They lead from the machine directly to the container, so no network policy applies. The app sees the address of each client.
    *
    * @maxItems 1024
    */
@@ -5583,11 +5613,11 @@ export interface Run1 {
     privileged?: boolean;
   }[];
   /**
-   * When the agent restarts a container that exits by itself; absent: always. Otherwise the instance is `completed` after exit code 0, and `unhealthy` after another one.
+   * When the agent restarts a container that exits by itself. Default: always. An instance that is not restarted is `completed` after exit code 0, and `unhealthy` after another one.
    */
   restart_policy?: 'always' | 'on-failure' | 'never';
   /**
-   * Relaxes or tightens the default sandbox (driver docker).
+   * Relaxes or tightens the isolation of the container. Only for the driver `docker`.
    */
   sandbox?: {
     /**
@@ -5684,7 +5714,7 @@ export interface Run1 {
    */
   ipv6?: boolean;
   /**
-   * Whether the container reaches only services and its own machine, and resolves no other names. It starts only on a node with a packet filter. Default: false.
+   * Whether the container reaches only services and its own machine, and resolves no other names. It starts only on a node whose agent manages the firewall. Default: false.
    */
   internal?: boolean;
   /**
@@ -5721,7 +5751,7 @@ export interface Run1 {
    */
   shm_bytes?: number;
   /**
-   * Limits of each process.
+   * Resource limits (ulimits) of each process, such as the number of open files.
    *
    * @maxItems 12
    *
@@ -5760,7 +5790,7 @@ export interface Run1 {
     [k: string]: string;
   };
   /**
-   * Run a small init process before the app, which passes signals on and removes ended child processes.
+   * Runs a small init process before the app, which forwards signals and reaps zombie processes.
    */
   init?: boolean;
   /**
@@ -5821,7 +5851,7 @@ export interface Run1 {
    */
   privileged?: boolean;
   /**
-   * `host`: the container uses the machine's network instead of its service's bridge; that needs a grant. `none`: it has only its own loopback address; that needs `mesh_mode: none`, and no ports.
+   * With `host`, the container uses the host network, which needs a grant. With `none`, it has only its own loopback address, which needs `mesh_mode: none` and no ports. Default: a bridge network of the service.
    */
   network?: 'host' | 'none';
   /**
@@ -5832,7 +5862,10 @@ export interface Run1 {
    * The container runs in namespaces of a container of another service of its stack, on the node of that service's first instance. If one of the two services has a grant, both need one.
    */
   join?: {
-    service: DnsLabel;
+    /**
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     */
+    service: string;
     /**
      * It has the addresses, the names and the identity of that service. Needs `mesh_mode: none`, and no ports.
      */
@@ -5886,7 +5919,7 @@ export interface Run1 {
    */
   tty?: boolean;
   /**
-   * Keeps the standard input open, so that an app that reads it waits instead of ending.
+   * Keeps the standard input open, so that an app that reads it waits instead of exiting.
    */
   stdin_open?: boolean;
   /**
@@ -5960,7 +5993,7 @@ export interface Secret {
      */
     created_at: string;
     /**
-     * The person, or `controller`.
+     * The user, or `controller`.
      */
     created_by: string;
     /**
@@ -5996,7 +6029,7 @@ export interface SeenCalls {
      */
     source: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     target: string;
     /**
@@ -6015,7 +6048,7 @@ export interface SeenCalls {
    */
   refused?: {
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     source: string;
     /**
@@ -6037,7 +6070,7 @@ export interface ServiceAddress {
   address: string;
   service: DnsLabel;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   part?: string;
   /**
@@ -6049,7 +6082,7 @@ export interface ServiceAddress {
    */
   udp?: boolean;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   stack?: string;
   aliases?: Aliases;
@@ -6080,8 +6113,14 @@ export interface FixedAddresses {
  * via the `definition` "ServiceInstance".
  */
 export interface ServiceInstance {
-  instance_id: DnsLabel;
-  service: DnsLabel;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  instance_id: string;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  service: string;
   node_id: NodeId;
   /**
    * An IPv4 or IPv6 address, without port or zone.
@@ -6139,7 +6178,7 @@ export interface ServiceInstance {
    */
   pinned?: boolean;
   /**
-   * Why it is in this state, for people: code, then sentence.
+   * Why it is in this state, for users: code, then sentence.
    */
   reason?: string;
   /**
@@ -6198,7 +6237,10 @@ export interface ServiceInstance {
      * Items: One called service.
      */
     upstreams?: {
-      service: DnsLabel;
+      /**
+       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+       */
+      service: string;
       /**
        * A TCP port.
        */
@@ -6244,7 +6286,7 @@ export interface ServiceRevision {
    */
   created_at: string;
   /**
-   * Repository digest that all instances of the revision run: the registry's answer to the controller.
+   * Repository digest that all instances of the revision run: the registry's response to the controller.
    */
   image_digest?: string;
   /**
@@ -6252,7 +6294,7 @@ export interface ServiceRevision {
    */
   built_image?: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   built_for?: string;
   /**
@@ -6343,15 +6385,15 @@ export interface ServiceRevision {
   requested_again_at?: string;
 }
 /**
- * How to probe readiness.
+ * The health check. An instance gets requests only while it passes.
  */
 export interface Health1 {
   /**
-   * Kind of check. `http`, `tcp` and `grpc` probe the app from outside; the default is that of the protocol. A grpc probe needs the service grpc.health.v1 in the app: without it, set tcp. `command` runs in the container, or as the user of the process. `image` is the HEALTHCHECK of the image, or a tcp probe if it has none.
+   * The kind of check. `http`, `tcp` and `grpc` probe the app from outside, and the default is that of the protocol. `grpc` needs the service grpc.health.v1 in the app: without it, set `tcp`. `command` runs in the container, or as the user of the process. `image` is the `HEALTHCHECK` of the image, or `tcp` if it has none.
    */
   type?: 'http' | 'tcp' | 'grpc' | 'none' | 'command' | 'image';
   /**
-   * Program and arguments of type command; exit code 0 passes. For a shell: [/bin/sh, -c, SCRIPT]. A changed command, or changed times of it, replaces the instances.
+   * For the type `command`: the program and its arguments. Exit code 0 passes. For a shell, write `[/bin/sh, -c, SCRIPT]`. A change of the command or of its times replaces the instances.
    *
    * @minItems 1
    * @maxItems 64
@@ -6370,15 +6412,15 @@ export interface Health1 {
    */
   interval_s?: number;
   /**
-   * Seconds until a probe fails. Default for a command: 30.
+   * Timeout of a probe, in seconds. Default for a command: 30.
    */
   timeout_s?: number;
   /**
-   * Consecutive passes until ready.
+   * Number of consecutive passes until the instance is ready.
    */
   healthy_after?: number;
   /**
-   * Consecutive failures until unhealthy.
+   * Number of consecutive failures until the instance is unhealthy.
    */
   unhealthy_after?: number;
   /**
@@ -6390,7 +6432,7 @@ export interface Health1 {
    */
   start_interval_s?: number;
   /**
-   * Seconds unhealthy until the instance is restarted; absent: never. Counts from the last time it was ready, or from the end of its start period.
+   * Seconds that an instance may be unhealthy until it is restarted. Default: never. They count from the last time it was ready, or from the end of its start period.
    */
   restart_after_s?: number;
 }
@@ -6572,7 +6614,7 @@ export interface ServiceStatus {
    */
   hosts?: {
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     stack?: string;
     /**
@@ -6590,17 +6632,29 @@ export interface ServiceStatus {
  * via the `definition` "Service".
  */
 export interface Service {
-  name: DnsLabel;
   /**
-   * Ports of the app itself; for a container, inside it. A process gets its port in PORT (allocated unless run.host_port sets it) and its listen address in HOST.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  name: string;
+  /**
+   * The port at which the app listens, under the name of its protocol. For a container, it is the port inside the container. A process gets its port in the environment variable `PORT`, which is allocated unless `run.host_port` sets it, and its listen address in `HOST`.
    */
   ports: {
-    http?: Port;
-    grpc?: Port;
-    tcp?: Port;
+    /**
+     * A TCP port.
+     */
+    http?: number;
+    /**
+     * A TCP port.
+     */
+    grpc?: number;
+    /**
+     * A TCP port.
+     */
+    tcp?: number;
   };
   /**
-   * Protocol of the service.
+   * The protocol of the main port. HTTP and gRPC are load balanced by request, and TCP by connection.
    */
   protocol: 'http' | 'grpc' | 'tcp';
   /**
@@ -6610,7 +6664,7 @@ export interface Service {
    */
   extra_ports?: ExtraPort[];
   /**
-   * UDP ports of a container in a `stack` that its stack, and stacks on a common network, also reach from other machines.
+   * UDP ports of the container that other services also reach from other machines: those of its `stack`, and of stacks on a common network.
    *
    * @maxItems 32
    */
@@ -6621,24 +6675,24 @@ export interface Service {
    */
   mtls_required?: boolean;
   /**
-   * Whether each instance has a sidecar.
+   * Whether calls to the instances pass the sidecar, which is the proxy that encrypts them and applies the policies. With `none`, callers connect directly.
    */
   mesh_mode?: 'agent' | 'none';
   /**
-   * Free text for people and tools; `version` is copied to the instances.
+   * Free text for users and tools. `version` is copied to the instances.
    */
   metadata?: {
     [k: string]: string;
   };
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   stack?: string;
   aliases?: Aliases;
   networks?: Networks;
   fixed_addresses?: FixedAddresses;
   /**
-   * `replicated`: as many instances as `replicas`. `global`: one on each node that matches `placement`.
+   * `replicated` runs as many instances as `replicas` says. `global` runs one on each node that matches `placement`.
    */
   mode?: 'replicated' | 'global';
   /**
@@ -6646,7 +6700,7 @@ export interface Service {
    */
   replicas?: number;
   /**
-   * The service has no instances. Set by `stack stop`; `stack start` and the next deployment remove it.
+   * Whether the service is stopped, and so has no instances. `stack stop` sets it, and `stack start` or the next deployment removes it.
    */
   stopped?: boolean;
   /**
@@ -6678,7 +6732,7 @@ export interface Service {
   run?: Run1;
   resources?: Resources;
   /**
-   * Where instances may run.
+   * The nodes on which instances may run.
    */
   placement?: {
     /**
@@ -6688,13 +6742,13 @@ export interface Service {
      */
     roles?: DnsLabel[];
     /**
-     * Each `label==value`, `label!=value`, `label in (a, b)`, `= EXPRESSION` in CEL, `beside SERVICE` or `not beside SERVICE`.
+     * Conditions that a node must meet. Each is `label==value`, `label!=value`, `label in (a, b)`, `= EXPRESSION` in CEL, `beside SERVICE` or `not beside SERVICE`.
      *
      * @maxItems 32
      */
     constraints?: string[];
     /**
-     * Of the nodes that fit, a new instance gets one with the highest sum of the weights of the constraints that it meets.
+     * Constraints that are preferred, but not required. A new instance goes to a node with the highest sum of weights of the constraints that it meets.
      *
      * @maxItems 16
      *
@@ -6711,7 +6765,7 @@ export interface Service {
       weight: number;
     }[];
     /**
-     * Spread over the values of this label.
+     * A label of nodes, such as `zone`. The instances are spread over its values.
      */
     spread?: string;
     /**
@@ -6721,11 +6775,11 @@ export interface Service {
   };
   health?: Health;
   /**
-   * How a new revision replaces the old one.
+   * How a rolling update replaces the instances after a change.
    */
   update?: {
     /**
-     * Whether the new instance starts before the old one stops. Default: start-first if ports and volumes allow it. With a writable volume the old one always stops first.
+     * Whether the new instance starts before the old one stops, which avoids downtime. Default: `start-first` if ports and volumes allow it. With a writable volume, the old one always stops first.
      */
     order?: 'start-first' | 'stop-first';
     /**
@@ -6737,7 +6791,7 @@ export interface Service {
      */
     max_surge?: number;
     /**
-     * Seconds that an instance must be ready before it counts.
+     * Seconds that a new instance must be ready before the rollout continues.
      */
     min_ready_s?: number;
     /**
@@ -6745,7 +6799,7 @@ export interface Service {
      */
     deadline_s?: number;
     /**
-     * Return to the previous revision when the deadline passes.
+     * Whether the service rolls back to the previous revision when the deadline passes.
      */
     auto_rollback?: boolean;
     /**
@@ -6757,7 +6811,7 @@ export interface Service {
      */
     paused?: boolean;
     /**
-     * Rolls out the image of the tag if it has moved. A service with data gets a backup first; one without returns to the previous revision if the update fails.
+     * Automatic updates: rolls out the image of the tag when it has changed. A service with data gets a backup first. One without data rolls back to the previous revision if the update fails.
      */
     follow?: {
       /**
@@ -6771,11 +6825,11 @@ export interface Service {
     };
   };
   /**
-   * Seconds that a draining instance may keep its connections.
+   * Seconds for which an instance that is about to stop may finish its open connections.
    */
   drain_s?: number;
   /**
-   * Public routes, served by nodes with the role ingress.
+   * Domains and ports at which clients outside the cluster reach the service. The reverse proxy of each node with the role `ingress` serves them.
    *
    * @maxItems 64
    *
@@ -6796,7 +6850,7 @@ export interface Service {
      */
     listen?: number;
     /**
-     * Of `listen`.
+     * The protocol of the port `listen`.
      */
     protocol?: 'tcp' | 'udp';
     redirect?: RouteRedirect;
@@ -6823,22 +6877,22 @@ export interface Service {
     tls_secret?: string;
   }[];
   /**
-   * Services called through fixed local ports.
+   * Services that the app calls at a fixed local port, instead of by their names.
    *
    * @maxItems 64
    */
   upstreams?: Upstream[];
   traffic?: Traffic;
   /**
-   * Whether instances run permanently, or only for requested runs of a job.
+   * Whether instances run permanently, or only for the runs of a job. In a manifest, write `kind: Service` or `kind: Job`.
    */
   kind?: 'service' | 'job';
   /**
-   * Raise this number to replace every instance without another change; part of the revision.
+   * Raise this number to restart all instances without another change.
    */
   restart?: number;
   /**
-   * No instance starts before each of these services has a ready or completed instance (for a job: before its last run succeeded).
+   * Services to wait for, like `depends_on` in a compose file. No instance starts before each of them has a ready or completed instance, or, for a job, before its last run has succeeded.
    *
    * @maxItems 32
    */
@@ -6850,15 +6904,15 @@ export interface Service {
    */
   databases?: {
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     server: string;
     /**
-     * The variable that gets the URL, with user and password.
+     * The environment variable that gets the URL of the database, with user and password.
      */
     env: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     name?: string;
   }[];
@@ -6871,7 +6925,7 @@ export interface Service {
   backup?: BackupSettings1;
   pre_stop?: PreStop;
   /**
-   * What to do while a node is unreachable.
+   * What happens to the instances on a node that is unreachable.
    */
   disconnect?: {
     /**
@@ -6888,12 +6942,12 @@ export interface Service {
    */
   recover?: {
     /**
-     * Seconds that the backup may be older than the loss of the node. With an older one, the instance waits for a person.
+     * Seconds that the backup may be older than the loss of the node. With an older one, the instance waits for an operator.
      */
     max_age_s: number;
   };
   /**
-   * How a job runs; kind job only.
+   * How a job runs. Only for jobs.
    */
   job?: {
     /**
@@ -6909,16 +6963,16 @@ export interface Service {
      */
     deadline_s?: number;
     /**
-     * Number of ended runs to keep, each with up to 64 KiB of output per task.
+     * Number of finished runs to keep, each with up to 64 KiB of output per task.
      */
     keep?: number;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     stops?: string;
   };
   /**
-   * When runs of a job start automatically; kind job only.
+   * Makes a job a cron job, whose runs start automatically. Only for jobs.
    */
   schedule?: {
     /**
@@ -6968,7 +7022,10 @@ export interface RouteHeaders3 {
  * via the `definition` "upstream".
  */
 export interface Upstream {
-  service: DnsLabel;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  service: string;
   /**
    * A TCP port.
    */
@@ -6979,18 +7036,18 @@ export interface Upstream {
   bind?: number;
 }
 /**
- * When and how the volumes are backed up. A field of a service replaces that of the cluster.
+ * When and how the volumes are backed up. A field that a service sets overrides that of the cluster.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "backup_settings".
  */
 export interface BackupSettings1 {
   /**
-   * Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
+   * Whether backups run on the schedule. Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
    */
   enabled?: boolean;
   /**
-   * When, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
+   * A cron expression, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
    */
   schedule?: string;
   /**
@@ -6998,31 +7055,31 @@ export interface BackupSettings1 {
    */
   time_zone?: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   target?: string;
   /**
-   * Which backups stay, besides the newest, the last readable and the last verified one, and the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
+   * The retention: which backups are kept. The newest, the last readable and the last verified one always are, and so is the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
    */
   keep?: {
     /**
-     * The newest backups.
+     * Number of newest backups that are kept.
      */
     last?: number;
     /**
-     * The newest backup of so many hours.
+     * Number of hours of which the newest backup is kept.
      */
     hourly?: number;
     /**
-     * The same for days.
+     * Number of days of which the newest backup is kept.
      */
     daily?: number;
     /**
-     * The same for weeks.
+     * Number of weeks of which the newest backup is kept.
      */
     weekly?: number;
     /**
-     * The same for months.
+     * Number of months of which the newest backup is kept.
      */
     monthly?: number;
   };
@@ -7035,7 +7092,7 @@ export interface BackupSettings1 {
    */
   point_in_time?: boolean;
   /**
-   * Stop all users of the volumes for the last pass of a backup.
+   * Whether all services that use the volumes stop for the last pass of a backup.
    */
   stop?: boolean;
   dump?: BackupCommand1;
@@ -7197,17 +7254,20 @@ export interface RolloutFailure {
  * via the `definition` "Stack".
  */
 export interface Stack {
-  stack: DnsLabel;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  stack: string;
   /**
    * Where its files come from. Absent: from the machine of each `stack deploy`.
    */
   source?: {
     /**
-     * The template of a catalogue. `app install` sets it.
+     * The template of a catalog. `app install` sets it.
      */
     template?: {
       /**
-       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
        */
       catalog: string;
       /**
@@ -7215,7 +7275,7 @@ export interface Stack {
        */
       name: string;
       /**
-       * The commit of the catalogue that was deployed.
+       * The commit of the catalog that was deployed.
        */
       commit: string;
       /**
@@ -7365,15 +7425,15 @@ export interface GitSource {
   };
 }
 /**
- * When and how the volumes are backed up. A field of a service replaces that of the cluster.
+ * When and how the volumes are backed up. A field that a service sets overrides that of the cluster.
  */
 export interface BackupSettings2 {
   /**
-   * Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
+   * Whether backups run on the schedule. Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
    */
   enabled?: boolean;
   /**
-   * When, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
+   * A cron expression, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
    */
   schedule?: string;
   /**
@@ -7381,31 +7441,31 @@ export interface BackupSettings2 {
    */
   time_zone?: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   target?: string;
   /**
-   * Which backups stay, besides the newest, the last readable and the last verified one, and the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
+   * The retention: which backups are kept. The newest, the last readable and the last verified one always are, and so is the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
    */
   keep?: {
     /**
-     * The newest backups.
+     * Number of newest backups that are kept.
      */
     last?: number;
     /**
-     * The newest backup of so many hours.
+     * Number of hours of which the newest backup is kept.
      */
     hourly?: number;
     /**
-     * The same for days.
+     * Number of days of which the newest backup is kept.
      */
     daily?: number;
     /**
-     * The same for weeks.
+     * Number of weeks of which the newest backup is kept.
      */
     weekly?: number;
     /**
-     * The same for months.
+     * Number of months of which the newest backup is kept.
      */
     monthly?: number;
   };
@@ -7418,7 +7478,7 @@ export interface BackupSettings2 {
    */
   point_in_time?: boolean;
   /**
-   * Stop all users of the volumes for the last pass of a backup.
+   * Whether all services that use the volumes stop for the last pass of a backup.
    */
   stop?: boolean;
   dump?: BackupCommand1;
@@ -7470,7 +7530,7 @@ export interface ServiceOverrides {
    */
   databases?: {
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     server: string;
     /**
@@ -7478,7 +7538,7 @@ export interface ServiceOverrides {
      */
     env: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     name?: string;
   }[];
@@ -7572,7 +7632,7 @@ export interface DeploymentOrigin {
    */
   directory?: string;
   /**
-   * The commit of the repository or of the catalogue.
+   * The commit of the repository or of the catalog.
    */
   commit?: string;
   /**
@@ -7592,7 +7652,7 @@ export interface DeploymentOrigin {
    */
   to?: number;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   rolled_back?: string;
 }
@@ -7674,7 +7734,7 @@ export interface Takeover {
    */
   problem?: string;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   failed_service?: string;
   /**
@@ -7743,7 +7803,7 @@ export interface User {
      */
     role: 'viewer' | 'deployer' | 'operator' | 'admin';
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     stack?: string;
   }[];
@@ -7781,7 +7841,7 @@ export interface User {
 export interface VolumeOrder {
   node_id: NodeId;
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   order_id: string;
   /**
@@ -7819,11 +7879,11 @@ export interface VolumeOrder {
      */
     source: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     service: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     pool?: string;
     /**
@@ -7878,7 +7938,7 @@ export interface VolumeOrder {
     image_digest?: string;
   }[];
   /**
-   * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   marked_by?: string;
   repository?: BackupRepository;
@@ -7888,7 +7948,7 @@ export interface VolumeOrder {
   app?: {
     service: DnsLabel;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     stack?: string;
     /**
@@ -7939,7 +7999,7 @@ export interface VolumeOrder {
      */
     since: string;
     /**
-     * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
      */
     after?: string;
     /**
@@ -8095,9 +8155,12 @@ export interface OrderStatus1 {
  * via the `definition` "Volume".
  */
 export interface Volume {
-  service: DnsLabel;
   /**
-   * Slot of the service, in digits.
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  service: string;
+  /**
+   * Number of the replica, from 0, as a string.
    */
   slot: string;
   /**
@@ -8133,7 +8196,7 @@ export interface Volume {
      */
     [k: string]: {
       /**
-       * A DNS label: it becomes a key segment, a container name, a host name and a SPIFFE path segment.
+       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
        */
       pool?: string;
       /**
@@ -8323,7 +8386,7 @@ export interface NodePolicy2 {
    */
   low_ports?: boolean;
   /**
-   * Whether people may read the output of apps through the agent.
+   * Whether users may read the output of apps through the agent.
    */
   logs?: boolean;
   /**
@@ -8335,23 +8398,23 @@ export interface NodePolicy2 {
    */
   local_calls?: boolean;
   /**
-   * Whether people may connect to apps through the agent.
+   * Whether users may connect to apps through the agent.
    */
   tunnel?: boolean;
   /**
-   * Whether people may read the usage of the node and its instances through the agent.
+   * Whether users may read the usage of the node and its instances through the agent.
    */
   usage?: boolean;
   /**
-   * Whether people may open terminals beside apps through the agent. `exec` and `cp` need it too.
+   * Whether users may open terminals beside apps through the agent. `exec` and `cp` need it too.
    */
   debug?: boolean;
   /**
-   * Whether people may run commands in the containers of apps through the agent.
+   * Whether users may run commands in the containers of apps through the agent.
    */
   exec?: boolean;
   /**
-   * Whether people may delete volumes, and send files for new ones, through the agent.
+   * Whether users may delete volumes, and send files for new ones, through the agent.
    */
   volumes?: boolean;
   /**

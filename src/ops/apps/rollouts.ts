@@ -305,7 +305,7 @@ export interface ComparedRevision extends Omit<ServiceRevision, 'spec'> {
 }
 
 /**
- * Returns what `rolloutHistory` does, with the differences between the revisions. `showValues`: as `changedValues` adds them.
+ * Returns what `rolloutHistory` does, with the differences between the revisions. `showValues`: with changed values.
  * @role viewer for stacks, secret
  */
 export async function compareRevisions(context: SecretsContext, input: OfService & { showValues?: boolean }): Promise<ComparedRevision[]> {

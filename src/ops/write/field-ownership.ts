@@ -218,7 +218,8 @@ export function operatorPart(kind: Kind, record: AnyRecord, facts: WriteFacts, d
   return Object.fromEntries(fields);
 }
 
-function ownerOf(kind: Kind, name: string, facts: WriteFacts): Owner | 'newer version' {
+/** Returns the owner of a top-level field. */
+export function ownerOf(kind: Kind, name: string, facts: WriteFacts): Owner | 'newer version' {
   if (!schemaOf(kind).properties?.[name]) return 'newer version';
   if (kind === 'instance' && name === 'state' && facts.unattended) return 'kept';
   const shared: Partial<Record<Kind, Readonly<Record<string, Owner>>>> = owners;

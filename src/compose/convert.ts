@@ -23,7 +23,7 @@ import { asHook, ownerOfHook, withPreStartJobs } from './hooks.ts';
 import { type ImageVolumes, withImpliedVolumes } from './implied-volumes.ts';
 import { withJoined } from './joins.ts';
 import { boundDirectoryOf, withConstraints } from './mounts.ts';
-import { withRestartPolicy } from './lifecycle.ts';
+import { hasSchedule, withRestartPolicy } from './lifecycle.ts';
 import { serviceNamesOf, recordInStack, type ServiceName } from './names.ts';
 import { attachmentFieldsOf, namedNetworksOf } from './external-networks.ts';
 import { networkFieldsOf } from './networks.ts';
@@ -164,6 +164,7 @@ function loadProject(
   reportTopLevel(model, report);
   const conditions = [...services.values()].flatMap((service) => [...fieldsOf(fieldsOf(service).get('depends_on'))]);
   const jobs = conditions.filter(([, part]) => textOf(fieldsOf(part).get('condition')) === 'service_completed_successfully');
+  const scheduled = [...services].filter(([, service]) => hasSchedule(service));
   const { stack } = input;
   const declared = fieldsOf(fieldsOf(all).get('services'));
   const others = stack === undefined ? [] : [...declared.keys()].filter((service) => !services.has(service));
@@ -184,7 +185,7 @@ function loadProject(
     attached: input.attached ?? new Map(),
     names: serviceNamesOf(services, { all: declared, stack }, report),
     inactive: others.map((service) => recordInStack(stack ?? '', service, declared)),
-    jobs: new Set(jobs.map(([job]) => job)),
+    jobs: new Set([...jobs, ...scheduled].map(([job]) => job)),
   };
 }
 
@@ -292,7 +293,7 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
     const ignored = ['ports', 'expose', 'healthcheck', ...(hasCopies ? ['scale', 'deploy'] : [])].filter((key) => scope.keys.has(key));
     for (const key of ignored) scope.report('ignored', scope.keys.get(key) ?? scope.at, key, 'a job has no callers and one task');
     const start = stack === undefined ? `start it with photoncloud-ctl job run ${name}` : 'stack deploy starts it';
-    scope.report('note', scope.at, 'the job', `other services wait until it has succeeded; ${start}`);
+    if (!hasSchedule(scope.at)) scope.report('note', scope.at, 'the job', `other services wait until it has succeeded; ${start}`);
     return { ...base, kind: 'job', ...others };
   }
   const rest = { ...(mode && { mode }), ...(replicas !== undefined && { replicas }), health: health ?? { type: 'image' } };

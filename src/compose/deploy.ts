@@ -126,6 +126,8 @@ function placementOf(part: Part, scope: Scope): Piece {
 function updateOf(part: Part, scope: Scope): Piece {
   const keys = fieldsOf(part);
   const order = textOf(keys.get('order')) === 'start-first' ? 'start-first' : 'stop-first';
+  if (!keys.has('order'))
+    scope.report('note', part, 'deploy.update_config', 'without order, an instance stops first; to avoid downtime, set order: start-first');
   const parallelism = keys.get('parallelism');
   const count = parallelism ? numberOf(parallelism, 'deploy.update_config.parallelism', scope) : 1;
   // 0 means all at once.

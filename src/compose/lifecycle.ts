@@ -1,8 +1,13 @@
 // Converts the keys that say when a service starts and restarts: its dependencies and its restart policy.
 import type { Run, Service } from '#model/core/generated.ts';
-import { fieldsOf, isOn, itemsOf, textOf } from './file/part.ts';
+import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { isReachedAs } from './names.ts';
 import type { Piece, Rule } from './scope.ts';
+
+/** Checks whether a service of the files is a cron job. */
+export function hasSchedule(service: Part | undefined): boolean {
+  return fieldsOf(fieldsOf(service).get('x-photoncloud')).has('schedule');
+}
 
 /** Converts `depends_on` to `after_started`, or to `after`, which waits for readiness or for the success of a job. */
 export const dependsOn: Rule = (part, { project, report }) => {
@@ -13,7 +18,9 @@ export const dependsOn: Rule = (part, { project, report }) => {
     if (restarts && isOn(restarts)) report('ignored', restarts, `depends_on.${name}.restart`, 'apps reconnect by themselves');
     const record = project.names.get(name)?.record;
     const field = ['', 'service_started'].includes(textOf(keys.get('condition'))) ? 'after_started' : 'after';
-    if (record !== undefined) piece[field] = [...(piece[field] ?? []), record];
+    if (hasSchedule(fieldsOf(fieldsOf(project.model).get('services')).get(name)))
+      report('refused', condition, `depends_on.${name}`, 'it is a cron job, which a deployment does not start; remove this dependency');
+    else if (record !== undefined) piece[field] = [...(piece[field] ?? []), record];
     else if (!keys.has('required') || isOn(keys.get('required')))
       report('refused', condition, `depends_on.${name}`, 'there is no such service, or its profile is not enabled; add --profile');
   }

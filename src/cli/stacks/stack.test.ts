@@ -320,3 +320,31 @@ test('delete needs --yes, leaves other stacks alone, and says where the data is'
   const data = JSON.parse(context.printed.out) as { kind: string; action: string }[];
   assert.deepEqual(data.at(-1), { kind: 'volume', id: 'shop-db/0', action: 'kept', node_id: 'node-1', sources: ['shop_data'] });
 });
+
+test('a service with a schedule is a cron job, which a deployment neither starts nor waits for', async () => {
+  const context = await cluster();
+  const report = 'report: { image: "web:1", restart: always, x-photoncloud: { schedule: { cron: "30 2 * * *" } } }';
+  const yaml = `services: { web: { image: "web:1" }, ${report} }`;
+  assert.equal(await deploy(context, yaml), 0, context.printed.err);
+  const [job] = await list<Service>(context, 'service');
+  assert.deepEqual([job?.name, job?.kind, job?.schedule?.cron], ['shop-report', 'job', '30 2 * * *']);
+  await becomeReady(context, 'shop-web');
+  assert.equal(await settle(context, deploy(context, yaml, ['--wait'])), 0, context.printed.err);
+  assert.deepEqual(await list(context, 'job-run'), []);
+  assert.equal(await ctl(context, 'stack', 'status', 'shop'), 0);
+  assert.match(context.printed.out, /^shop-report +scheduled/m);
+
+  const alone = `services: { ${report} }`;
+  assert.equal(await settle(context, deploy(context, alone, ['--wait'], 'nightly')), 0, context.printed.err);
+  assert.equal(await deploy(context, `services: { web: { image: "web:1", depends_on: [report] }, ${report} }`), 2);
+  assert.match(context.printed.err, /depends_on\.report.*it is a cron job/);
+});
+
+test('update_config without an order gets a note about downtime', async () => {
+  const context = await cluster();
+  const withUpdates = (fields: string): string => `services: { web: { image: "web:1", deploy: { update_config: { ${fields} } } } }`;
+  assert.equal(await deploy(context, withUpdates('order: stop-first')), 0);
+  assert.doesNotMatch(context.printed.err, /downtime/);
+  assert.equal(await deploy(context, withUpdates('failure_action: rollback')), 0);
+  assert.match(context.printed.err, /to avoid downtime, set order: start-first/);
+});

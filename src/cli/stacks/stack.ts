@@ -123,6 +123,7 @@ const toneOf = {
   ready: 'good',
   completed: 'good',
   succeeded: 'good',
+  scheduled: 'good',
   stopped: 'warn',
   waiting: 'warn',
   failed: 'bad',

@@ -108,6 +108,8 @@ export async function* waitStack(
   const deployed: Written[] = [];
   for (const { key, modRevision, record } of await readEntries(context, 'service')) {
     const { kind, name } = record;
+    // The failure of a scheduled run says nothing about the commit.
+    if (record.schedule) continue;
     if (record.stack !== stack || isOneOff(record) || services?.includes(name) === false || input.leaving?.includes(name)) continue;
     deployed.push({ kind: 'service', id: name, key, action: 'unchanged', mod_revision: modRevision, request: requestIn(record) });
     const run = kind === 'job' ? lastRun(await runsOf(context, name)) : undefined;

@@ -551,7 +551,10 @@ function refuseUnseenImages(changes: readonly Change[], grants: readonly GrantCh
   }
 }
 
-/** Writes the changes. Jobs start before the services that wait for them change, or these would start after a run of the old revision. */
+/**
+ * Writes the changes. Jobs start before the services that wait for them change, or these would start after a run of the old revision.
+ * A cron job waits for its schedule.
+ */
 async function* write(
   context: OpContext,
   changes: readonly Change[],
@@ -569,8 +572,8 @@ async function* write(
     return first;
   }
   const runs: Written[] = [];
-  for (const { record } of changes.filter(isJob).filter(isRun)) {
-    const run = await ensureRun(context, record as Service);
+  for (const job of servicesOf(changes.filter(isJob).filter(isRun)).filter(({ schedule }) => !schedule)) {
+    const run = await ensureRun(context, job);
     runs.push(run);
     yield { type: 'written', records: [run] };
   }
@@ -592,6 +595,7 @@ function describeLeftovers({ services }: Leftovers, { origin, prune }: DeployInp
 
 /**
  * Waits until the runs in the result of `deployStack` have succeeded, and its services are ready. Fails if one of them does.
+ * It waits for no cron job.
  * `leaving`: services that are deleted afterwards; until then they may have the HTTP routes of the others.
  * @role viewer for stacks
  */
@@ -599,7 +603,10 @@ export async function* waitDeployed(
   context: OpContext,
   { deployed, leaving, timeoutMs }: { deployed: readonly Written[]; leaving?: readonly string[]; timeoutMs: number },
 ): Wait {
-  const services = deployed.filter(({ kind, mod_revision: modRevision }) => kind === 'service' && modRevision !== undefined).map(targetOf);
+  const cronJobs = new Set((await readRecords(context, 'service')).flatMap(({ name, schedule }) => (schedule ? name : [])));
+  const services = deployed
+    .filter(({ id, kind, mod_revision: modRevision }) => kind === 'service' && modRevision !== undefined && !cronJobs.has(id))
+    .map(targetOf);
   const runs = deployed
     .filter(({ kind }) => kind === 'job-run')
     .map(({ id }) => parseWholeIds('job-run', id))

@@ -77,7 +77,7 @@ export async function listServices(context: OpContext, only: { stack?: string; s
   });
 }
 
-/** Checks whether a service is ready or completed, or a job has succeeded. */
+/** Checks whether a service is ready or completed, or a job has succeeded or waits for its first scheduled run. */
 function isDone({ state }: ServiceState): boolean {
-  return state === 'ready' || state === 'completed' || state === 'succeeded';
+  return ['ready', 'completed', 'succeeded', 'scheduled'].includes(state);
 }

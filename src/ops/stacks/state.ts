@@ -18,7 +18,8 @@ import type { Kind } from '#model/core/kinds.ts';
 /** The state of one service or job. */
 export interface ServiceState {
   service: string;
-  state: 'ready' | 'completed' | 'succeeded' | 'stopped' | 'waiting' | 'failed';
+  /** `scheduled`: a cron job that has not run yet. */
+  state: 'ready' | 'completed' | 'succeeded' | 'scheduled' | 'stopped' | 'waiting' | 'failed';
   /** Ready instances; of a job, 1 if its last run succeeded. */
   ready: number;
   desired: number;
@@ -75,6 +76,7 @@ function programOf(service: Service): string {
 function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
   const common = { service: job.name, desired: 1, image: programOf(job) };
   const last = lastRun(runs);
+  if (!last && job.schedule) return { ...common, state: job.schedule.paused ? 'stopped' : 'scheduled', ready: 0 };
   if (!last) return { ...common, state: 'waiting', ready: 0, reason: 'the job has not run yet' };
   const { state, text } = runProgress(last);
   if (state === 'done') return { ...common, state: 'succeeded', ready: 1 };

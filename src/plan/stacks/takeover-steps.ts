@@ -145,8 +145,9 @@ function prepare(context: PlanContext, takeover: Takeover): Step {
 
 function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress {
   const { tables } = context.snapshot;
-  const { kind, name } = entry.record;
+  const { kind, name, schedule } = entry.record;
   if (kind !== 'job') return progressOfService(context, entry);
+  if (schedule) return { state: 'done', text: 'it runs on its schedule' };
   const run = lastRun(recordsIn(tables.jobRuns.get(name)));
   return run ? progressOfRun(tables, name, run) : { state: 'waiting', text: 'the job has not run yet' };
 }

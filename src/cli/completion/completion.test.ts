@@ -25,7 +25,7 @@ async function offered(line: string, more: Record<string, string> = {}): Promise
 }
 
 test('commands, options and their values come from the command line definitions', async () => {
-  assert.deepEqual(await offered('rollout re'), ['resume', 'restart']);
+  assert.deepEqual(await offered('rollout re'), ['restart', 'resume']);
   assert.deepEqual(await offered('--cluster x rollout undo --to'), ['--to-revision']);
   assert.deepEqual(await offered('get node -o '), ['table', 'wide', 'json', 'yaml']);
   assert.deepEqual(await offered('get --output=j'), ['--output=json']);

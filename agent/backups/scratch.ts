@@ -8,14 +8,12 @@ import type { Marks } from '#agent/volumes/orders/marks.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { OrderVolume } from '#model/volumes/orders.ts';
+import { isScratchName, type OrderVolume } from '#model/volumes/orders.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { roomForCopies } from '#plan/volumes/disk-space.ts';
 import type { Clock, VolumeDirectories } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 
-/** No service can use a name with this ending. */
-const pattern = /(^|\/\.)photoncloud-scratch-[0-9a-f]{16}\.slot-0$/;
 const checkSpaceEveryMs = 50;
 
 /** Returns the name of a scratch directory: a named volume, or a directory beside a path of the machine. */
@@ -65,7 +63,7 @@ export class Scratch {
   /** Removes those of the selected orders. */
   async remove(isSelected: (orderId: string) => boolean): Promise<void> {
     for (const { order, source } of this.#marks.list()) {
-      if (!pattern.test(source) || !isSelected(order)) continue;
+      if (!isScratchName(source) || !isSelected(order)) continue;
       if (source.startsWith('/')) {
         const remove = ({ held }: OpenCopy) => runProgram('rm', ['-rf', '--one-file-system', `${held}/${basename(source)}`]);
         await withDirectory(dirname(source), remove, true);

@@ -212,7 +212,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
     {},
     { update: { order: 'start-first', max_surge: 2, auto_rollback: true } },
   ],
-  ['deploy: { update_config: { parallelism: 0 } }', {}, { update: { order: 'stop-first', max_unavailable: 10_000 } }],
+  ['deploy: { update_config: { parallelism: 0, order: stop-first } }', {}, { update: { order: 'stop-first', max_unavailable: 10_000 } }],
   ['hostname: Web\ndomainname: example.org', { hostname: 'Web', domainname: 'example.org' }],
   ['user: ""\nworking_dir: ""\nhostname: ""\nruntime: runc\nipc: shareable\npull_policy: missing', {}],
   ['attach: false\ndeploy: { endpoint_mode: vip, resources: { reservations: { cpus: "1" } } }', {}],

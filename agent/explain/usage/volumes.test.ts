@@ -12,6 +12,7 @@ import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import type { OrderTools } from '#agent/volumes/orders/handler.ts';
 import { DirectorySizes } from './directory-sizes.ts';
 import { NodeVolumes } from './volumes.ts';
 
@@ -54,6 +55,18 @@ test('an agent reports its own volumes and those that instances use, and no othe
     ['data', true, '/volumes/data'.length],
     ['/srv/files', false, '/srv/files'.length],
   ]);
+});
+
+test('a scratch volume is listed only after its order has ended', async () => {
+  const { volumes } = await node();
+  const mark = { source: `photoncloud-scratch-${'a'.repeat(16)}.slot-0`, state: 'incoming', order: 'verify' };
+  const marks = { list: () => [mark], get: (source: string) => (source === mark.source ? mark : undefined) };
+  const listWith = async (order: object | undefined): Promise<string[]> => {
+    volumes.useOrders({ marks, orderOf: () => order } as unknown as OrderTools);
+    return (await volumes.list()).map(({ source }) => source);
+  };
+  assert.deepEqual(await listWith({}), ['data']);
+  assert.deepEqual(await listWith(undefined), ['data', mark.source]);
 });
 
 test('a large directory delays an answer by seconds at most, and the longer it takes, the less often it is measured', async () => {

@@ -2,6 +2,7 @@
 // Guarantees: reads and deletes nothing else. Each deletion is in the audit before it happens.
 import { lstat } from 'node:fs/promises';
 import { mountedVolumes, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
+import { isScratchName } from '#model/volumes/orders.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { VolumeReport } from '#api/protocol.ts';
@@ -61,7 +62,9 @@ export class NodeVolumes implements Part {
     const present: EngineVolume[] = [...((await named?.list(sources)) ?? []), ...directories];
     // The mark of a missing copy holds too, until a person deletes it.
     const missing = marked.filter((name) => !present.some((one) => one.name === name)).map((name) => ({ name, isOwn: true }));
-    const found: EngineVolume[] = [...present, ...missing].slice(0, mostVolumes);
+    // A scratch volume is listed only if its order has left it behind.
+    const isTemporary = (name: string): boolean => isScratchName(name) && this.#orders !== undefined && isInTransit(this.#orders, name);
+    const found: EngineVolume[] = [...present, ...missing].filter(({ name }) => !isTemporary(name)).slice(0, mostVolumes);
     const paths = found.flatMap(({ path }) => path ?? []);
     const known = await sizes.read(paths, patienceMs);
     return found.map(({ isOwn, name, path = '', pool }) => {

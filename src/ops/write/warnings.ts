@@ -289,7 +289,7 @@ async function remarkBackups(context: OpContext, services: readonly Change[], st
     const service = record as Service;
     if (!copiesChangingFiles(service, after) || (base && copiesChangingFiles(base as Service, tables))) continue;
     const exception = service.backup?.dump ? '' : 'PostgreSQL, MariaDB, MySQL and SQLite get their own tools. For other data, ';
-    notes.push(`$.backup: ${exception}${changingFilesAdvice}`);
+    notes.push(`backups: ${exception}${changingFilesAdvice}`);
   }
 }
 
